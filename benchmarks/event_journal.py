@@ -22,13 +22,13 @@ from garrison.core.clock import SystemClock
 from garrison.ingest.intake import GATHER_FOR_S
 from garrison.ingest.wal import WriteAheadLog, journal_folder
 from garrison.registry.model import Agent
-from garrison.wire.agent_message import CipherMethod, derive, open_envelope, seal
+from garrison.wire.agent_message import CipherMethod, derive_channel_key, open_envelope, seal_envelope
 from garrison.wire.counters import START
 
 ROUNDS, ROUND_EVENTS = 120, 250
 LINE = b"1:/var/log/auth.log:Dec 10 06:55:46 web sshd[24200]: Failed password for root from 203.0.113.9 port 4001 ssh2"
-KEY = derive(Agent(id="001", name="web", ip="any", key="a" * 64).entry)
-ENVELOPE = seal(LINE, KEY, CipherMethod.AES, START, 7)
+KEY = derive_channel_key(Agent(id="001", name="web", ip="any", key="a" * 64).entry)
+ENVELOPE = seal_envelope(LINE, KEY, CipherMethod.AES, START, 7)
 
 
 async def cost_us(one_round: Callable[[], object]) -> float:

@@ -22,17 +22,17 @@ from typing import Any
 
 from benchmarks.history_data import ADDRESS, RARE_NUMBER, RARE_WORD, day_of_events
 from benchmarks.history_probe import DAY_S, DAYS
-from garrison.alerts.attack import shown_mitre
+from garrison.alerts.attack import mitre_object
 from garrison.alerts.event_spool import SpoolLines
 from garrison.alerts.line import AlertLines
 from garrison.alerts.record import Context
 from garrison.alerts.rotation import ALERTS_JSON, EVENT_SPOOL, DayFile, OutputStream
-from garrison.cli.cluster.tables import table
+from garrison.cli.terminal.output import format_table
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.seal_store import seal
+from garrison.history.seal_store import seal_log_file
 from garrison.history.segments import KINDS
-from garrison.history.source_logs import read_log
-from garrison.history.upkeep_store import own_surveys
+from garrison.history.source_logs import read_log_info
+from garrison.history.upkeep_store import survey_local_folders
 
 ROOT = Path(__file__).resolve().parents[1]
 FORMER = "564a2c3"
@@ -60,7 +60,7 @@ def _file(logs: Path, stream: OutputStream, day: date = FIRST_DAY) -> Path:
 def _run_sealer(logs: Path, at: float, costs: Counter[str]) -> None:
     """Start the sealer as long as a node would, and add its costs."""
     now_ms = int(at * 1000)
-    while any(each.due(DAY_S) or each.merges() for each in own_surveys(logs, now_ms)):
+    while any(each.due(DAY_S) or each.merges() for each in survey_local_folders(logs, now_ms)):
         command = [sys.executable, "-m", "garrison.history.sealer", str(logs), str(now_ms), str(DAY_S)]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as child:
             faults, (_, status, usage) = child.stdout.read(), os.wait4(child.pid, 0)
@@ -71,7 +71,7 @@ def _run_sealer(logs: Path, at: float, costs: Counter[str]) -> None:
 
 def write_week(logs: Path, reference: Path, count: int) -> Counter[str]:
     """Write and seal the data, and return the costs of its first day."""
-    context = Context(manager_name="manager", cluster_name="cluster", node_name="m1", mitre=shown_mitre)
+    context = Context(manager_name="manager", cluster_name="cluster", node_name="m1", mitre=mitre_object)
     lines, spool_lines, costs = AlertLines(context), SpoolLines(context, 0), Counter[str]()
     events, first = day_of_events(reference, BEGIN, count), _file(logs, ALERTS_JSON)
     with first.open("wb") as alerts, _file(logs, EVENT_SPOOL).open("wb") as spool:
@@ -94,7 +94,7 @@ def write_week(logs: Path, reference: Path, count: int) -> Counter[str]:
         head = f'{{"timestamp":"{day}'.encode()
         with first.open("rb") as source, _file(logs, ALERTS_JSON, day).open("wb") as copy:
             copy.writelines(head + line[len(head) :] for line in source)
-        list(seal(SegmentFolder(logs, "alerts"), read_log(_file(logs, ALERTS_JSON, day))))
+        list(seal_log_file(SegmentFolder(logs, "alerts"), read_log_info(_file(logs, ALERTS_JSON, day))))
     return costs
 
 
@@ -183,7 +183,7 @@ def result_table(
         ["  of that in the analyzer", "0", f"{spool_us:.1f} µs", "-", "-"],
         ["memory of the sealer at its peak", "-", f"{costs['seal_mb']} MB", "-", "-"],
     ]
-    return table([f"{costs['count']:,} events a day", FORMER, "now", "chdb", "goal at scale 1"], rows + jobs)
+    return format_table([f"{costs['count']:,} events a day", FORMER, "now", "chdb", "goal at scale 1"], rows + jobs)
 
 
 def main() -> None:

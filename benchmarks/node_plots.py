@@ -16,7 +16,7 @@ from html import escape
 from pathlib import Path
 
 from garrison.bench.result import Result, read_result
-from garrison.bench.table import number
+from garrison.bench.table import format_number
 from garrison.core.errors import Refused
 
 WIDTH, HEIGHT = 640, 320
@@ -94,7 +94,7 @@ def _x_tick(value: float, maximum: float) -> str:
     x, bottom = _at_x(value, maximum), HEIGHT - BOTTOM
     return (
         f'<line x1="{x}" y1="{bottom}" x2="{x}" y2="{bottom + 5}" stroke="black"/>'
-        f'<text x="{x}" y="{bottom + 18}" text-anchor="middle">{number(value)}</text>'
+        f'<text x="{x}" y="{bottom + 18}" text-anchor="middle">{format_number(value)}</text>'
     )
 
 
@@ -102,7 +102,7 @@ def _y_tick(value: float, maximum: float) -> str:
     y = _at_y(value, maximum)
     return (
         f'<line x1="{LEFT}" y1="{y}" x2="{WIDTH - RIGHT}" y2="{y}" stroke="#dddddd"/>'
-        f'<text x="{LEFT - 6}" y="{y + 4}" text-anchor="end">{number(value)}</text>'
+        f'<text x="{LEFT - 6}" y="{y + 4}" text-anchor="end">{format_number(value)}</text>'
     )
 
 

@@ -20,7 +20,7 @@ from pathlib import Path
 
 import orjson
 
-from garrison.core.garbage import collect_rarely
+from garrison.core.garbage import reduce_gc_frequency
 from garrison.outputs.delivery import POLL_S
 from tests.outputs.lab import NOW, OutputLab, alert, indexer_section, write_alerts
 from tests.outputs.peers import http_answer
@@ -121,7 +121,7 @@ def main() -> None:
     backlog = max(STEP, parser.parse_args().backlog)
     server = HTTPServer(("127.0.0.1", 0), NullIndexer)
     multiprocessing.get_context("fork").Process(target=server.serve_forever, daemon=True).start()
-    collect_rarely()
+    reduce_gc_frequency()
     section = indexer_section(f"http://127.0.0.1:{server.server_port}")
     with tempfile.TemporaryDirectory() as folder, OutputLab(Path(folder), section) as lab:
         steady(lab)

@@ -19,7 +19,7 @@ from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, build_form, decoding_order
 from garrison.analysis.source import Source
-from garrison.core.garbage import collect_rarely
+from garrison.core.garbage import reduce_gc_frequency
 from garrison.history.reader import HistoryReader
 from garrison.history.rehearsal.job_process import HistoryJob
 from garrison.history.rehearsal.orders import (
@@ -95,7 +95,7 @@ def stages(logs: Path, ruleset: Source, period: ReplayPeriod) -> dict[str, float
 
 def main(logs: str, reference: str, since: str, until: str) -> None:
     """Measure and print."""
-    collect_rarely()
+    reduce_gc_frequency()
     given = (
         Path(logs),
         load_folder(Path(reference) / "ruleset/full"),

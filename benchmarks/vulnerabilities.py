@@ -21,7 +21,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from garrison.core.garbage import collect_rarely
+from garrison.core.garbage import reduce_gc_frequency
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities import rpc
 from garrison.vulnerabilities.feeds.build_store import build_feed
@@ -127,7 +127,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         with multiprocessing.Pool(1) as pool:  # its memory must not count
             pool.apply(prepare, (options.sources, Path(folder), options.hosts))
-        collect_rarely()
+        reduce_gc_frequency()
         with FindingLab(Path(folder)) as lab:
             measure_fleet(lab, options.hosts)
         measure_host(options.sources, FeedFile(Path(folder, "new")))

@@ -34,7 +34,7 @@ from garrison.bench.load.sealing import Sealer
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
-from garrison.core.garbage import collect_rarely
+from garrison.core.garbage import reduce_gc_frequency
 from garrison.core.tasks import Stop, start
 from garrison.ingest.intake import GATHER_FOR_S
 from garrison.ingest.ports import AgentServerDependencies
@@ -107,7 +107,7 @@ async def measure(program: Program, logs: list[bytes], agents: int, rounds: int,
         reads = await _connected(server, list(rest.agents.values()), logs)
         gc.collect()
         gc.freeze()
-        collect_rarely()
+        reduce_gc_frequency()
 
         async def whole() -> None:
             for number, (peer, frame) in enumerate(reads):

@@ -18,7 +18,7 @@ from hypothesis import HealthCheck, settings
 
 from garrison.config.home import Home
 from garrison.config.memory_names_store import memory_paths
-from garrison.core.garbage import collect_rarely
+from garrison.core.garbage import reduce_gc_frequency
 
 if sys.dont_write_bytecode:
     # Hundreds of processes are started here. In containers, where Python often may not write beside the sources, each
@@ -71,7 +71,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_sessionstart() -> None:
     """Collect garbage as rarely as a node does, because each full collection visits all tests and cached rulesets."""
-    collect_rarely()
+    reduce_gc_frequency()
 
 
 def pytest_collection_finish() -> None:

@@ -34,13 +34,13 @@ OURS = re.compile(r"^garrison ([a-z-]+)((?: .*)?)$", re.MULTILINE)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_relative_links_lead_somewhere(page: Path) -> None:
+def test_relative_links_point_to_existing_files(page: Path) -> None:
     targets = [target for target in LINK.findall(page.read_text("utf-8")) if "://" not in target]
     assert [target for target in targets if not (page.parent / target).exists()] == []
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_links_to_headings_lead_somewhere(page: Path) -> None:
+def test_links_to_headings_point_to_existing_headings(page: Path) -> None:
     links = [link for link in HEADING_LINK.findall(page.read_text("utf-8")) if "://" not in link[0]]
     assert [
         f"{path}#{heading}"
@@ -247,7 +247,7 @@ def test_troubleshooting_quotes_messages_that_exist() -> None:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_commands_have_these_options(page: Path) -> None:
+def test_documented_commands_use_only_existing_options(page: Path) -> None:
     """Optional parts stand in brackets, `...` stands for more options, and N, OLD and NEW for numbers."""
     blocks = [block.replace("\\\n", " ") for block in BLOCK.findall(page.read_text("utf-8"))]
     commands = [found for block in blocks for found in OURS.findall(block)]

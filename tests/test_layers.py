@@ -139,7 +139,7 @@ def test_modules_that_call_themselves_pure_import_nothing_with_effects() -> None
     ] == []
 
 
-def test_nothing_becomes_code() -> None:
+def test_no_module_executes_text_as_code() -> None:
     """`importlib` may find our own package's data and version; it never takes a name from outside."""
     wrong = []
     for path, module in modules().items():
@@ -151,7 +151,7 @@ def test_nothing_becomes_code() -> None:
     assert not wrong, "\n".join(wrong)
 
 
-def test_no_member_is_reached_by_a_name_from_outside() -> None:
+def test_dynamic_attribute_access_occurs_only_in_reviewed_places() -> None:
     found = {}
     for path, module in modules().items():
         counts = sorted(Counter(module.named_members).items())

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from scripts.reference.markdown import escaped, page, table
 
 from garrison.cli.main import make_parser
-from garrison.cli.subcommand import all_parsers, subcommands_of
+from garrison.cli.subcommand import walk_parsers, list_subcommands
 from garrison.cli.terminal.man_pages import ENVIRONMENT, options_of
 
 
@@ -20,8 +20,8 @@ def render() -> str:
 
 def _paragraphs() -> Iterator[str]:
     summaries: dict[argparse.ArgumentParser, str] = {}
-    for parser in all_parsers(make_parser()):
-        summaries |= subcommands_of(parser)
+    for parser in walk_parsers(make_parser()):
+        summaries |= list_subcommands(parser)
         about = parser.description or f"{summaries[parser][:1].upper()}{summaries[parser][1:]}."
         usage = " ".join(parser.format_usage().removeprefix("usage:").split())
         yield f"{'##' if parser.prog.count(' ') < 2 else '###'} {parser.prog}"
@@ -31,7 +31,7 @@ def _paragraphs() -> Iterator[str]:
             ("command", "description"),
             (
                 (f"[{child.prog}](#{child.prog.replace(' ', '-')})", escaped(summary))
-                for child, summary in subcommands_of(parser).items()
+                for child, summary in list_subcommands(parser).items()
             ),
         )
         yield table(

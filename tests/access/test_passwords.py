@@ -20,13 +20,13 @@ from tests.support.clock import SeededEntropy
         ("Aaaaaaa11", 5007),
     ],
 )
-def test_weak_ones(password: str, code: int) -> None:
+def test_a_weak_password_is_refused_with_its_error_code(password: str, code: int) -> None:
     with pytest.raises(Refused) as error:
         passwords.check_new_password(password)
     assert error.value.code == code
 
 
-def test_made_ones_are_good_and_differ() -> None:
+def test_generated_passwords_are_valid_and_unique() -> None:
     entropy = SeededEntropy()
     made = {passwords.make_password(entropy.bytes(24)) for _ in range(200)}
     assert len(made) == 200
@@ -34,8 +34,8 @@ def test_made_ones_are_good_and_differ() -> None:
         passwords.check_new_password(each)
 
 
-def test_kept_ones() -> None:
-    kept = passwords.hashed("Good.Passw0rd", b"salt-salt-salt-16")
+def test_a_hash_hides_the_password_and_matches_only_that_password() -> None:
+    kept = passwords.hash_password("Good.Passw0rd", b"salt-salt-salt-16")
     assert (
         "Good" not in kept
         and passwords.matches("Good.Passw0rd", kept)

@@ -10,7 +10,7 @@ from garrison.access import rights_table
 from garrison.access.model import first_security
 from garrison.access.rights import NOTHING, Facts, Policy, Rights, is_action, is_resource
 from garrison.api.http.envelope import Failures
-from garrison.api.http.errors import translated
+from garrison.api.http.errors import to_api_error
 from garrison.core.errors import Refused
 
 FOUR: Facts = {"agent:id": ["004"], "agent:group": ["default", "mail"]}
@@ -25,14 +25,14 @@ def rights(*policies: Policy, mode: str = "white") -> Rights:
     return Rights(policies, mode)
 
 
-def test_modes() -> None:
+def test_white_mode_denies_and_black_mode_allows_by_default() -> None:
     assert not rights().allows("agent:read", FOUR) and not rights().allows_any("agent:read")
     assert rights(mode="black").allows("agent:read", FOUR) and rights(mode="black").allows_any("agent:read")
     denied = rights(policy("deny", "agent:read", "agent:id:*"), mode="black")
     assert not denied.allows("agent:read", FOUR) and not denied.allows_any("agent:read")
 
 
-def test_later_ones_win() -> None:
+def test_a_later_policy_overrides_an_earlier_one() -> None:
     first, later = policy("allow", "agent:read", "agent:id:*"), policy("deny", "agent:read", "agent:id:004")
     assert not rights(first, later).allows("agent:read", FOUR) and rights(first, later).allows(
         "agent:read", NINE
@@ -40,7 +40,7 @@ def test_later_ones_win() -> None:
     assert rights(later, first).allows("agent:read", FOUR)
 
 
-def test_groups_and_joined_resources() -> None:
+def test_a_policy_matches_by_group_and_a_joined_resource_needs_all_parts() -> None:
     by_group = rights(policy("allow", "agent:read", "agent:group:mail"))
     assert by_group.allows("agent:read", FOUR) and not by_group.allows("agent:read", NINE)
     joined = rights(policy("allow", "agent:read", "agent:id:004&agent:group:web"))
@@ -48,12 +48,12 @@ def test_groups_and_joined_resources() -> None:
     assert rights(policy("allow", "agent:read", "agent:id:*&agent:group:mail")).allows("agent:read", FOUR)
 
 
-def test_actions_without_resource() -> None:
+def test_an_action_without_a_resource_needs_the_full_wildcard() -> None:
     assert rights(policy("allow", "logtest:run", "*:*:*")).allows("logtest:run", NOTHING)
     assert not rights(policy("allow", "logtest:run", "agent:id:*")).allows("logtest:run", NOTHING)
 
 
-def test_lists() -> None:
+def test_lists_are_filtered_and_denied_ids_are_reported_as_failures() -> None:
     some = rights(policy("allow", "agent:read", "agent:id:004"))
     ids = ["004", "009", "004"]
     assert some.visible("agent:read", ids, lambda each: {"agent:id": [each]}) == ["004", "004"]
@@ -63,7 +63,7 @@ def test_lists() -> None:
     assert some.visible("agent:delete", ids, lambda each: {"agent:id": [each]}) == []
     with pytest.raises(Refused) as error:
         some.chosen("agent:read", ["009", "010"], lambda each: {"agent:id": [each]}, Failures())
-    problem = translated(error.value)
+    problem = to_api_error(error.value)
     assert (problem.status, problem.code, problem.body()["title"]) == (403, 4000, "Permission Denied")
 
 
@@ -86,7 +86,7 @@ statements = st.builds(
 
 
 @given(st.lists(statements, max_size=6), st.sampled_from(["white", "black"]))
-def test_the_short_cuts_agree_with_each_answer(policies: list[Policy], mode: str) -> None:
+def test_checks_for_all_or_any_resource_agree_with_single_checks(policies: list[Policy], mode: str) -> None:
     found = rights(*policies, mode=mode)
     answers = [found.allows("agent:read", facts) for facts in (FOUR, NINE)]
     if found.allows_all("agent:read", "agent:id"):
@@ -95,12 +95,12 @@ def test_the_short_cuts_agree_with_each_answer(policies: list[Policy], mode: str
         assert not any(answers)
 
 
-def test_every_kind_of_resource_has_an_example_that_is_one() -> None:
+def test_every_kind_of_resource_has_a_valid_example() -> None:
     assert set(rights_table.EXAMPLES) == set(rights_table.RESOURCES)
     assert all(is_resource(f"{kind}:{name}") for kind, name in rights_table.EXAMPLES.items())
 
 
-def test_the_table_is_sound() -> None:
+def test_the_rights_table_has_only_valid_actions_and_resources() -> None:
     assert len(rights_table.ACTIONS) == 55
     assert all(is_action(action) for action in rights_table.ACTIONS)
     for _, actions, resources in rights_table.POLICIES:
@@ -110,7 +110,7 @@ def test_the_table_is_sound() -> None:
             assert any(resource.rpartition(":")[0] in kinds for resource in resources), action
 
 
-def test_the_first_administrator_may_everything_and_readonly_changes_nothing() -> None:
+def test_the_administrator_may_do_everything_and_readonly_changes_nothing() -> None:
     first = first_security(dict.fromkeys(rights_table.USERS, "hash"))
     administrator, reader = first.rights([1]), first.rights([2])
     for action, (_, kinds) in rights_table.ACTIONS.items():

@@ -74,10 +74,10 @@ class Relay:
 
 def decoded(stream: bytes, agent: Agent, *, is_agent: bool) -> list[bytes]:
     """The messages of a recorded stream, with a check of each envelope, prefix and counter."""
-    key = agent_message.derive(agent.entry)
+    key = agent_message.derive_channel_key(agent.entry)
     messages, last = [], None
     for envelope in FrameReader().feed(stream):
-        found = agent_message.classify(envelope)
+        found = agent_message.classify_envelope(envelope)
         assert isinstance(found, ById) == is_agent
         assert not isinstance(found, agent_message.ClearPing)
         opened = agent_message.open_envelope(found.rest, key)
@@ -95,7 +95,9 @@ def lay_out(home: Path, agent: Agent, ports: list[int], log: Path) -> None:
     answers = template.AgentAnswers(
         servers=servers, logs=(str(log),), max_retries=1, retry_interval_s=1, notify_time_s=1
     )
-    text = template.agent_conf(answers).replace("<enabled>yes</enabled>\n", "<enabled>no</enabled>\n", 1)
+    text = template.render_agent_conf(answers).replace(
+        "<enabled>yes</enabled>\n", "<enabled>no</enabled>\n", 1
+    )
     (home / "etc/ossec.conf").write_text(text)
 
 
@@ -119,7 +121,7 @@ def texts(node: Node) -> list[str]:
     return [event.text.decode() for event in node.events if event.location.endswith(b".log")]
 
 
-def test_a_recorded_session_reads_as_the_protocol_says(tmp_path: Path) -> None:
+def test_a_recorded_session_follows_the_protocol(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path / "m")) as node:
             bundle = encode_bundle(

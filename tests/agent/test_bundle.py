@@ -9,7 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.agent import bundle as b
-from garrison.agent.bundle import Transfer, is_inside, plain_name, surplus, unpack
+from garrison.agent.bundle import (
+    Transfer,
+    find_obsolete_files,
+    is_inside_shared_folder,
+    safe_file_name,
+    unpack,
+)
 from garrison.agent.commands import AgentLogLine, RemoveFile, StoreFile, UnpackBundle
 from garrison.core.errors import PeerError
 from garrison.wire.merged import encode_bundle
@@ -19,7 +25,7 @@ def md5(content: bytes) -> str:
     return hashlib.md5(content).hexdigest()
 
 
-def test_a_whole_bundle() -> None:
+def test_a_complete_bundle_is_unpacked() -> None:
     one = Transfer()
     assert one.begin(md5(b"abc"), "merged.mg") == []
     assert one.is_open
@@ -28,14 +34,14 @@ def test_a_whole_bundle() -> None:
     assert not one.is_open
 
 
-def test_a_sum_in_capitals_is_a_sum() -> None:
+def test_an_uppercase_checksum_is_accepted() -> None:
     one = Transfer()
     one.begin(md5(b"abc").upper(), "other.txt")
     one.chunk(b"abc")
     assert one.end() == [StoreFile("other.txt", b"abc")]
 
 
-def test_a_wrong_sum_leaves_nothing() -> None:
+def test_a_wrong_checksum_removes_the_file() -> None:
     one = Transfer()
     one.begin("0" * 32, "merged.mg")
     one.chunk(b"abc")
@@ -53,7 +59,7 @@ def test_a_new_transfer_forgets_the_old_one() -> None:
     assert one.end() == [UnpackBundle(b"abc")]
 
 
-def test_more_than_a_bundle_may_hold(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_transfer_is_aborted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(b, "MAX_BUNDLE_BYTES", 10)
     one = Transfer()
     one.begin(md5(b""), "merged.mg")
@@ -62,10 +68,10 @@ def test_more_than_a_bundle_may_hold(monkeypatch: pytest.MonkeyPatch) -> None:
     assert not one.is_open
 
 
-def test_stray_chunks_are_told_once_until_the_next_order() -> None:
+def test_unexpected_chunks_are_logged_once_until_the_next_transfer() -> None:
     one = Transfer()
     told = [len(one.chunk(b"x")) for _ in range(3)]
-    one.control_seen()
+    one.reset_stray_warning()
     assert [*told, len(one.chunk(b"x"))] == [1, 0, 0, 1]
 
 
@@ -86,26 +92,26 @@ NAMES = {
 
 
 @pytest.mark.parametrize("name", NAMES, ids=repr)
-def test_names(name: str) -> None:
-    assert plain_name(name) == NAMES[name]
+def test_file_names_are_reduced_to_safe_plain_names(name: str) -> None:
+    assert safe_file_name(name) == NAMES[name]
 
 
 @given(st.text(max_size=60))
 def test_no_name_leaves_the_folder(name: str) -> None:
-    plain = plain_name(name)
+    plain = safe_file_name(name)
     assert plain is None or ("/" not in plain and not plain.startswith(".") and plain.isprintable())
 
 
 @pytest.mark.parametrize(
     "path", ["../x", "/x", "a/../x", "a//x", "./x", "a/.x", ".x", "", "a\\x", "a\0x", "x" * 201, "a/", "a\nb"]
 )
-def test_paths_outside(path: str) -> None:
-    assert not is_inside(path)
+def test_paths_outside_the_shared_folder_are_refused(path: str) -> None:
+    assert not is_inside_shared_folder(path)
 
 
-def test_paths_inside() -> None:
-    assert is_inside("agent.conf")
-    assert is_inside("rootcheck/deep/x.txt")
+def test_paths_inside_the_shared_folder_are_accepted() -> None:
+    assert is_inside_shared_folder("agent.conf")
+    assert is_inside_shared_folder("rootcheck/deep/x.txt")
 
 
 @pytest.mark.parametrize(
@@ -122,12 +128,12 @@ def test_paths_inside() -> None:
         b"!x y\n",
     ],
 )
-def test_bundles_that_are_refused(content: bytes) -> None:
+def test_invalid_bundles_are_refused(content: bytes) -> None:
     with pytest.raises(PeerError):
         unpack(b"#default\n" + content)
 
 
-def test_a_bundle_of_too_many_files() -> None:
+def test_a_bundle_with_too_many_files_is_refused() -> None:
     files = ((f"f{number}", b"") for number in range(b.MAX_FILES + 1))
     with pytest.raises(PeerError):
         unpack(encode_bundle("x", files))
@@ -137,7 +143,7 @@ def test_surplus_files_are_found() -> None:
     bundle = unpack(encode_bundle("x", [("ar.conf", b""), ("agent.conf", b"<x/>"), ("sub/a", b"")]))
     assert bundle.agent_conf == b"<x/>"
     present = ["merged.mg", "agent.conf", "sub/a", "sub/b", "old"]
-    assert surplus(present, bundle) == ["old", "sub/b"]
+    assert find_obsolete_files(present, bundle) == ["old", "sub/b"]
 
 
 @given(st.binary(max_size=300))
@@ -146,4 +152,4 @@ def test_any_bytes_are_a_bundle_or_refused(content: bytes) -> None:
         bundle = unpack(content)
     except PeerError:
         return
-    assert all(is_inside(path) for path in bundle.files)
+    assert all(is_inside_shared_folder(path) for path in bundle.files)

@@ -14,9 +14,9 @@ from garrison.agent.enroll import (
     OperatorLine,
     agent_name,
     ip_field,
-    is_whole,
+    is_reply_complete,
     names_match,
-    password_in,
+    parse_password,
     read_reply,
 )
 from garrison.agent.enroll_client import request_key
@@ -70,7 +70,7 @@ def test_replies_are_read_as_the_stock_agent_reads_them(name: str) -> None:
         ),
     ],
 )
-def test_refusals_and_broken_replies(reply: bytes, texts: list[str]) -> None:
+def test_refusals_and_malformed_replies_give_no_key_and_are_logged(reply: bytes, texts: list[str]) -> None:
     outcome = read_reply(reply)
     assert outcome.entry is None
     wanted = [text[1:] if text.startswith("!") else f"{text} (from manager)" for text in texts]
@@ -78,7 +78,7 @@ def test_refusals_and_broken_replies(reply: bytes, texts: list[str]) -> None:
 
 
 @pytest.mark.parametrize("reply", [b"", b"junk", b"ERROR: "])
-def test_nothing_usable(reply: bytes) -> None:
+def test_an_unusable_reply_is_logged_as_a_read_error(reply: bytes) -> None:
     assert [line.text for line in read_reply(reply).lines] == [
         "SSL read (unable to receive message)",
         "If Agent verification is enabled, agent key and certificates may be incorrect!",
@@ -86,22 +86,22 @@ def test_nothing_usable(reply: bytes) -> None:
 
 
 @given(st.binary(max_size=120), st.booleans())
-def test_any_reply_is_read(reply: bytes, is_key: bool) -> None:
+def test_any_reply_gives_printable_log_lines(reply: bytes, is_key: bool) -> None:
     outcome = read_reply((b"OSSEC K:'" if is_key else b"") + reply)
     assert all(line.text.isprintable() for line in outcome.lines)
     assert outcome.lines
-    is_whole(reply)
+    is_reply_complete(reply)
 
 
-def test_names_passwords_and_addresses() -> None:
+def test_enrollment_names_passwords_and_addresses_are_normalized() -> None:
     assert agent_name(None, "demo host.local", allows_localhost=False) == "demohost.local"
     assert agent_name("web01", "x", allows_localhost=False) == "web01"
     with pytest.raises(PeerError, match='Invalid agent name "localhost"'):
         agent_name(None, "localhost", allows_localhost=False)
     assert agent_name(None, "localhost", allows_localhost=True) == "localhost"
-    assert password_in("demo secret\nmore") == "demo secret"
-    assert password_in("secret\r\n") == "secret"
-    assert password_in("\nsecret") is None
+    assert parse_password("demo secret\nmore") == "demo secret"
+    assert parse_password("secret\r\n") == "secret"
+    assert parse_password("\nsecret") is None
     assert ip_field("2001:db8::5", use_source_ip=False) == "2001:0DB8:0000:0000:0000:0000:0000:0005"
     assert ip_field(None, use_source_ip=True) == "src"
     assert ip_field(None, use_source_ip=False) is None
@@ -124,7 +124,7 @@ def test_names_passwords_and_addresses() -> None:
         ([], "x", False),
     ],
 )
-def test_names_of_certificates(names: list[str], host: str, matches: bool) -> None:
+def test_certificate_names_are_matched_against_the_host(names: list[str], host: str, matches: bool) -> None:
     assert names_match(names, host) is matches
 
 
@@ -142,7 +142,7 @@ def ask(tmp_path: Path, reply: bytes, **more: object) -> tuple[KeyEntry | None, 
     return asyncio.run(play())
 
 
-def test_a_key_over_tls(tmp_path: Path) -> None:
+def test_enrollment_over_tls_returns_a_key(tmp_path: Path) -> None:
     entry, told, requests = ask(
         tmp_path, SUCCESS, groups=("a", "b"), ip="src", key_hash="f" * 40, password="p w"
     )
@@ -157,7 +157,7 @@ def test_a_key_over_tls(tmp_path: Path) -> None:
     ]
 
 
-def test_a_verified_manager(tmp_path: Path) -> None:
+def test_a_manager_with_a_valid_certificate_is_accepted(tmp_path: Path) -> None:
     entry, told, _ = ask(tmp_path, SUCCESS, ca_path=str(tmp_path / "tls/cert.pem"))
     assert entry == ENTRY
     assert told[:2] == [
@@ -166,7 +166,7 @@ def test_a_verified_manager(tmp_path: Path) -> None:
     ]
 
 
-def test_a_manager_of_another_name(tmp_path: Path) -> None:
+def test_a_certificate_for_another_host_is_refused(tmp_path: Path) -> None:
     entry, told, requests = ask(
         tmp_path, SUCCESS, ca_path=str(tmp_path / "tls/cert.pem"), names=("manager.example.org",)
     )
@@ -175,7 +175,7 @@ def test_a_manager_of_another_name(tmp_path: Path) -> None:
     assert requests in ([], [b""])
 
 
-def test_a_manager_of_another_authority(tmp_path: Path) -> None:
+def test_a_certificate_of_another_authority_is_refused(tmp_path: Path) -> None:
     from tests.support.peers.scripted_manager import make_certificate
 
     make_certificate(tmp_path / "other", ("127.0.0.1",))
@@ -184,7 +184,7 @@ def test_a_manager_of_another_authority(tmp_path: Path) -> None:
     assert told[-1] == "ERROR: Unable to verify server certificate"
 
 
-def test_nobody_listens_or_speaks_another_language(tmp_path: Path) -> None:
+def test_a_closed_port_or_a_non_tls_service_is_logged_as_an_error(tmp_path: Path) -> None:
     async def play() -> list[str]:
         told: list[OperatorLine] = []
         plain = await asyncio.start_server(lambda _, writer: writer.write(b"220 mail\r\n"), "127.0.0.1", 0)
@@ -207,7 +207,7 @@ def test_nobody_listens_or_speaks_another_language(tmp_path: Path) -> None:
     assert third.startswith("SSL error.")
 
 
-def test_a_service_that_says_nothing(tmp_path: Path) -> None:
+def test_a_silent_service_gives_a_read_error(tmp_path: Path) -> None:
     entry, told, _ = ask(tmp_path, b"")
     assert entry is None
     assert told[-2:] == [
@@ -216,6 +216,6 @@ def test_a_service_that_says_nothing(tmp_path: Path) -> None:
     ]
 
 
-def test_a_service_that_never_stops_talking(tmp_path: Path) -> None:
+def test_an_endless_reply_gives_no_key(tmp_path: Path) -> None:
     entry, _, _ = ask(tmp_path, b"x" * 1_000_000)
     assert entry is None

@@ -35,14 +35,14 @@ SYSTEM = System(
 )
 
 
-def test_as_the_stock_agent_says_it() -> None:
+def test_the_uname_text_equals_that_of_a_stock_agent() -> None:
     assert uname_text(SYSTEM, decode_os_release(DEBIAN), "v4.14.7") == (
         "Linux |demo-host |6.1.0-28-amd64 |#1 SMP PREEMPT_DYNAMIC Debian 6.1.119-1 (2024-11-22) |x86_64 "
         "[Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7"
     )
 
 
-def test_an_unknown_distribution() -> None:
+def test_an_unknown_distribution_gives_the_plain_uname_text() -> None:
     assert uname_text(SYSTEM, None, "v4.14.7") == (
         "Linux demo-host 6.1.0-28-amd64 #1 SMP PREEMPT_DYNAMIC Debian 6.1.119-1 (2024-11-22) x86_64 - Wazuh v4.14.7"
     )
@@ -57,17 +57,17 @@ def test_an_unknown_distribution() -> None:
         ('NAME="un[cl]o|sed\nID=x\n', ("unclosed", "x", "")),
     ],
 )
-def test_other_distributions(text: str, wanted: tuple[str, str, str]) -> None:
+def test_os_release_of_other_distributions_is_decoded(text: str, wanted: tuple[str, str, str]) -> None:
     name, platform, version = wanted
     assert decode_os_release(text) == Distribution(name=name, platform=platform, version=version)
 
 
 @pytest.mark.parametrize("text", ["", "NAME=x", "ID=x", "garbage\n=\n"])
-def test_no_distribution(text: str) -> None:
+def test_an_unusable_os_release_gives_no_distribution(text: str) -> None:
     assert decode_os_release(text) is None
 
 
-def test_the_limit_keeps_the_version() -> None:
+def test_a_truncated_uname_text_keeps_the_version() -> None:
     text = uname_text(replace(SYSTEM, version="ü" * 600), decode_os_release(DEBIAN), "v4.14.7")
     assert len(text.encode()) <= MAX_UNAME_BYTES
     assert text.endswith("[Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7")

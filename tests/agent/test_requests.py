@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.agent.assembly import internal_view
+from garrison.agent.assembly import format_internal_options
 from garrison.agent.requests import (
     MAX_OPEN_REQUESTS,
     ActionAfterReply,
@@ -19,8 +19,8 @@ from garrison.agent.requests import (
     FileCount,
     PendingAnswers,
     RetryRule,
-    answer,
-    state_file,
+    answer_request,
+    format_state_file,
 )
 from garrison.config.model import (
     AgentConfig,
@@ -55,12 +55,12 @@ STATE = AgentState(
     msg_buffer=0,
     buffer_enabled=True,
 )
-VIEW = AgentView(config=CONFIG, internal=internal_view(CONFIG.internal), state=STATE)
+VIEW = AgentView(config=CONFIG, internal=format_internal_options(CONFIG.internal), state=STATE)
 
 
 def said(question: str, view: AgentView = VIEW) -> str:
     target, _, payload = question.partition(" ")
-    return answer(target, payload, view).body.decode()
+    return answer_request(target, payload, view).body.decode()
 
 
 SAME = [
@@ -72,12 +72,12 @@ SAME = [
 
 
 @pytest.mark.parametrize("question", SAME)
-def test_the_recorded_answer(question: str) -> None:
+def test_a_request_gets_the_recorded_response(question: str) -> None:
     recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
     assert said(question) == recorded[question]
 
 
-def test_the_client_section() -> None:
+def test_the_client_section_equals_that_of_a_stock_agent() -> None:
     recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
     ours, theirs = (json.loads(text.split(" ", 1)[1])["client"] for text in (
         said("agent getconfig client"), recorded["agent getconfig client"]
@@ -111,9 +111,11 @@ def test_internal_options_are_those_of_a_stock_agent() -> None:
         ("com getconfig logging", ActionAfterReply.NOTHING),
     ],
 )
-def test_orders_among_the_questions(question: str, after: ActionAfterReply) -> None:
+def test_a_command_request_is_confirmed_and_schedules_its_action(
+    question: str, after: ActionAfterReply
+) -> None:
     target, payload = question.split(" ", 1)
-    reply = answer(target, payload, VIEW)
+    reply = answer_request(target, payload, VIEW)
     assert reply.after is after
     assert reply.body.startswith(b"ok ")
 
@@ -122,13 +124,13 @@ def test_orders_among_the_questions(question: str, after: ActionAfterReply) -> N
     ("text", "seconds"),
     [("5", 5), ("-1", 3600), ("99999999", 3600), ("", None), ("x", None), ("1" * 40, None)],
 )
-def test_locking_restarts(text: str, seconds: int | None) -> None:
-    reply = answer("com", f"lock_restart {text}", VIEW)
+def test_lock_restart_accepts_only_a_valid_duration(text: str, seconds: int | None) -> None:
+    reply = answer_request("com", f"lock_restart {text}", VIEW)
     assert reply.lock_s == seconds
     assert reply.body.startswith(b"ok" if seconds is not None else b"err")
 
 
-def test_statistics_of_the_collector() -> None:
+def test_the_collector_statistics_list_events_and_bytes_per_file() -> None:
     span = CollectorStatistics(
         start="2026-11-25 04:00:00",
         end="2026-11-25 04:30:00",
@@ -147,7 +149,7 @@ def test_statistics_of_the_collector() -> None:
     ]
 
 
-def test_commands_among_the_local_files() -> None:
+def test_the_localfile_configuration_includes_commands() -> None:
     command = LocalfileConfig(log_format="command", command="df -P", alias="disks", frequency_s=360)
     view = AgentView(config=AgentConfig(localfiles=(command,)), state=STATE)
     assert json.loads(said("logcollector getconfig localfile", view).split(" ", 1)[1]) == {
@@ -164,8 +166,10 @@ def test_commands_among_the_local_files() -> None:
     }
 
 
-def test_the_state_file() -> None:
-    lines = [line for line in state_file(STATE).decode().splitlines() if line and not line.startswith("#")]
+def test_the_state_file_shows_status_times_and_counters() -> None:
+    lines = [
+        line for line in format_state_file(STATE).decode().splitlines() if line and not line.startswith("#")
+    ]
     assert lines == [
         "status='connected'",
         "last_keepalive='2026-11-25 04:30:52'",
@@ -178,8 +182,8 @@ def test_the_state_file() -> None:
 
 
 @given(st.text(max_size=20), st.text(max_size=60))
-def test_any_question_has_an_answer(target: str, payload: str) -> None:
-    reply = answer(target, payload, VIEW)
+def test_any_request_gets_a_response(target: str, payload: str) -> None:
+    reply = answer_request(target, payload, VIEW)
     assert reply.body
     assert reply.after is ActionAfterReply.NOTHING or payload.split()[0] in (
         "restart",
@@ -220,7 +224,7 @@ def test_over_tcp_an_answer_is_sent_once() -> None:
     assert not one.finish("1f", b"body", 0.0, False)
 
 
-def test_open_questions_are_bounded() -> None:
+def test_open_requests_are_bounded() -> None:
     one = PendingAnswers(RetryRule())
     assert all(one.open(str(number)) for number in range(MAX_OPEN_REQUESTS))
     assert not one.open("more")

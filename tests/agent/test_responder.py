@@ -123,7 +123,7 @@ def test_repeated_offenders_get_longer_timeouts(tmp_path: Path) -> None:
     play(scene)
 
 
-def test_the_end_reverts_responses(tmp_path: Path) -> None:
+def test_shutdown_reverts_active_responses(tmp_path: Path) -> None:
     async def scene() -> None:
         rig = Rig(tmp_path)
         rig.order("block15")
@@ -135,7 +135,7 @@ def test_the_end_reverts_responses(tmp_path: Path) -> None:
     play(scene)
 
 
-def test_a_program_that_reads_to_the_end_and_has_no_keys(
+def test_a_program_that_reads_all_input_and_sends_no_keys_runs_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(responder, "KEYS_TIMEOUT_S", 0.1)
@@ -165,7 +165,7 @@ def test_a_program_that_hangs_is_killed(tmp_path: Path, monkeypatch: pytest.Monk
     play(scene)
 
 
-def test_refused_orders_are_logged(tmp_path: Path) -> None:
+def test_refused_commands_are_logged(tmp_path: Path) -> None:
     async def scene() -> None:
         rig = Rig(tmp_path)
         rig.order("gone5")
@@ -194,7 +194,7 @@ def test_refused_orders_are_logged(tmp_path: Path) -> None:
     play(scene)
 
 
-def test_the_agent_itself_is_restarted(tmp_path: Path) -> None:
+def test_a_restart_command_restarts_the_agent(tmp_path: Path) -> None:
     async def scene() -> None:
         rig = Rig(tmp_path)
         rig.order("restart-wazuh0")
@@ -257,7 +257,7 @@ def test_300_addresses_are_all_blocked_and_released(tmp_path: Path) -> None:
     play(scene)
 
 
-def test_equal_orders_at_the_same_time_block_once(tmp_path: Path) -> None:
+def test_equal_concurrent_commands_block_once(tmp_path: Path) -> None:
     async def scene() -> None:
         rig = Rig(tmp_path)
         for _ in range(5):

@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 from garrison.agent.responses import (
     ResponseEntry,
     ResponseRequest,
-    candidates,
     decode_keys,
     decode_order,
     decode_table,
+    find_candidates,
     is_plain_executable,
     program_input,
 )
@@ -47,7 +47,7 @@ def order(command: str, **parameters: object) -> ResponseRequest:
     return decoded
 
 
-def test_the_table() -> None:
+def test_the_response_table_is_parsed_into_entries() -> None:
     table = decode_table(TABLE)
     assert [entry.name for entry in table] == [
         "restart-ossec0",
@@ -60,19 +60,19 @@ def test_the_table() -> None:
     assert table[-1].timeout_s > 7 * 24 * 3600
 
 
-def test_an_order_names_its_program() -> None:
+def test_a_command_resolves_only_to_allowed_programs() -> None:
     table = decode_table(TABLE)
-    found = [entry.executable for entry in candidates(order("firewall-drop600"), table)]
+    found = [entry.executable for entry in find_candidates(order("firewall-drop600"), table)]
     assert found == ["firewall-drop", "firewall-drop.exe"]
-    assert candidates(order("firewall-drop"), table) == []
-    assert candidates(order("evil5"), table) == []
-    assert [entry.executable for entry in candidates(order("!script.sh"), table)] == ["script.sh"]
-    assert candidates(order("!../script.sh"), table) == []
-    assert candidates(order("!/bin/sh"), table) == []
+    assert find_candidates(order("firewall-drop"), table) == []
+    assert find_candidates(order("evil5"), table) == []
+    assert [entry.executable for entry in find_candidates(order("!script.sh"), table)] == ["script.sh"]
+    assert find_candidates(order("!../script.sh"), table) == []
+    assert find_candidates(order("!/bin/sh"), table) == []
 
 
 @pytest.mark.parametrize("command", ["restart-wazuh0", "restart-ossec0", "restart-wazuh"])
-def test_the_agent_itself(command: str) -> None:
+def test_restart_commands_are_recognized(command: str) -> None:
     assert order(command).is_restart
 
 
@@ -97,7 +97,7 @@ def test_text_behind_the_object_is_ignored() -> None:
         b"[" * 100_000,
     ],
 )
-def test_invalid_orders_are_refused(payload: bytes) -> None:
+def test_invalid_commands_are_refused(payload: bytes) -> None:
     assert decode_order(payload) is None
 
 
@@ -112,7 +112,7 @@ def test_the_program_gets_the_input_of_a_stock_agent() -> None:
         assert told == line.encode() + b"\n"
 
 
-def test_keys() -> None:
+def test_keys_are_decoded_only_from_a_valid_message() -> None:
     line = b'{"version":1,"origin":{"name":"x","module":"ar"},"command":"check_keys","parameters":{"keys":["a","b"]}}'
     assert decode_keys(line) == ("a", "b")
     for other in (
@@ -137,7 +137,7 @@ def test_an_executable_is_a_plain_name(check: Callable[[str], bool], separators:
 
 
 @given(st.binary(max_size=200))
-def test_any_payload_is_an_order_or_none(payload: bytes) -> None:
+def test_any_payload_decodes_to_a_command_or_none(payload: bytes) -> None:
     decode_order(payload)
     decode_keys(payload)
     decode_table(payload.decode("latin-1"))

@@ -99,7 +99,9 @@ async def hello(node: ScriptedManager) -> None:
 
 @pytest.mark.parametrize("protocol", ["tcp", "udp"])
 @pytest.mark.parametrize("crypto", ["aes", "blowfish"])
-def test_a_session_from_hello_to_goodbye(tmp_path: Path, protocol: str, crypto: str) -> None:
+def test_a_session_sends_startup_events_keepalives_and_shutdown(
+    tmp_path: Path, protocol: str, crypto: str
+) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY, udp=protocol == "udp") as node:
@@ -139,7 +141,7 @@ def state(home: Home) -> str:
     return path.read_text() if path.exists() else ""
 
 
-def test_a_single_address_leaves_the_id_away(tmp_path: Path) -> None:
+def test_an_agent_with_a_fixed_address_omits_the_id_prefix(tmp_path: Path) -> None:
     async def scene() -> None:
         entry = KeyEntry(id="002", name="web02", ip="127.0.0.1", key="b" * 64)
         home = Home(tmp_path, entry=entry)
@@ -157,7 +159,7 @@ def push(node: ScriptedManager, content: bytes, md5: str | None = None) -> None:
     node.send(control.encode_file_begin(sum_, "merged.mg"), *bundle_chunks(content), control.FILE_END)
 
 
-def test_a_bundle_is_taken_over_and_applied_at_once(tmp_path: Path) -> None:
+def test_a_pushed_bundle_is_unpacked_and_applied_at_once(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         other = tmp_path / "other.log"
@@ -189,7 +191,7 @@ def test_a_bundle_is_taken_over_and_applied_at_once(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_a_manager_that_pushes_at_each_keepalive_gets_no_storm(tmp_path: Path) -> None:
+def test_a_push_at_each_keepalive_causes_no_keepalive_storm(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as node:
@@ -207,7 +209,7 @@ def test_a_manager_that_pushes_at_each_keepalive_gets_no_storm(tmp_path: Path) -
     played(scene)
 
 
-def test_bad_bundles(tmp_path: Path) -> None:
+def test_invalid_bundles_write_nothing_outside_and_delete_nothing(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         before = sorted(tmp_path.rglob("*"))
@@ -233,7 +235,7 @@ def test_bad_bundles(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_questions_are_answered(tmp_path: Path) -> None:
+def test_requests_of_the_manager_are_answered(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as node:
@@ -279,7 +281,7 @@ def test_answers_over_udp_are_acknowledged_and_sent_again(tmp_path: Path) -> Non
     played(scene)
 
 
-def test_restart_and_reload_by_the_manager(tmp_path: Path) -> None:
+def test_the_manager_can_restart_and_reload_the_agent(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as node:
@@ -352,7 +354,7 @@ def test_a_start_without_a_usable_configuration_fails(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_no_key_and_no_enrollment(tmp_path: Path) -> None:
+def test_a_start_without_key_and_enrollment_fails(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path, entry=None)
         home.configure(1)
@@ -364,7 +366,7 @@ def test_no_key_and_no_enrollment(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_enrolling_and_connecting(tmp_path: Path) -> None:
+def test_the_agent_enrolls_stores_its_key_and_connects(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path, entry=None)
         (home.root / "etc/authd.pass").write_text("demo secret\n")
@@ -450,7 +452,7 @@ def test_failover_to_the_second_server_loses_and_doubles_nothing(tmp_path: Path)
     played(scene)
 
 
-def test_a_silent_manager_is_given_up_and_swallows_little(tmp_path: Path) -> None:
+def test_the_agent_holds_events_back_from_a_silent_manager_and_fails_over(tmp_path: Path) -> None:
     async def scene() -> None:
         home, clock = Home(tmp_path), FakeClock()
         async with manager(ENTRY) as first, manager(ENTRY) as second:
@@ -479,7 +481,7 @@ def test_a_silent_manager_is_given_up_and_swallows_little(tmp_path: Path) -> Non
     played(scene)
 
 
-def test_a_version_that_is_refused(tmp_path: Path) -> None:
+def test_a_refused_version_is_logged(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         async with manager(ENTRY) as node:
@@ -493,7 +495,7 @@ def test_a_version_that_is_refused(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_a_flood_from_the_local_queue(tmp_path: Path) -> None:
+def test_a_flood_from_the_local_queue_drops_events_and_reports_buffer_levels(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         options = "agent.tolerance=0\nagent.min_eps=50\n"
@@ -563,7 +565,7 @@ def test_a_restart_of_the_agent_loses_and_doubles_nothing(tmp_path: Path) -> Non
     played(scene)
 
 
-def test_an_end_takes_seconds_whatever_the_manager_does(tmp_path: Path) -> None:
+def test_shutdown_takes_seconds_whatever_the_manager_does(tmp_path: Path) -> None:
     async def scene() -> None:
         home = Home(tmp_path)
         mute = await asyncio.start_server(lambda reader, writer: asyncio.sleep(600), "127.0.0.1", 0)
@@ -576,7 +578,7 @@ def test_an_end_takes_seconds_whatever_the_manager_does(tmp_path: Path) -> None:
     played(scene)
 
 
-def test_an_active_response_from_order_to_undo(tmp_path: Path) -> None:
+def test_an_active_response_is_executed_and_then_reverted(tmp_path: Path) -> None:
     async def scene() -> None:
         home, clock = Home(tmp_path), FakeClock()
         said = tmp_path / "said"

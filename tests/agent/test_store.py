@@ -57,13 +57,13 @@ def test_a_bundle_replaces_everything(tmp_path: Path) -> None:
     assert not (one.shared / "link").is_symlink()
 
 
-def test_an_interrupted_unpacking_does_not_claim_to_be_done(
+def test_an_interrupted_unpacking_leaves_no_bundle_checksum(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     one = store(tmp_path)
     first = encode_bundle("web", [("a", b"1")])
     one.apply_bundle(first, unpack(first))
-    assert one.shared_sums()[1] is not None
+    assert one.shared_checksums()[1] is not None
     second = encode_bundle("web", [("a", b"2"), ("b", b"2")])
     original = AgentStore._clear_path
 
@@ -75,17 +75,17 @@ def test_an_interrupted_unpacking_does_not_claim_to_be_done(
     monkeypatch.setattr(AgentStore, "_clear_path", fails_at_b)
     with pytest.raises(OSError):
         one.apply_bundle(second, unpack(second))
-    assert one.shared_sums()[1] is None
+    assert one.shared_checksums()[1] is None
 
 
-def test_sums(tmp_path: Path) -> None:
+def test_checksums_follow_stored_and_removed_shared_files(tmp_path: Path) -> None:
     one = store(tmp_path)
-    assert one.shared_sums() == (None, None)
+    assert one.shared_checksums() == (None, None)
     one.store_shared("agent.conf", b"x")
-    assert one.shared_sums() == ("9dd4e461268c8034f5c8564e155c67a6", None)
+    assert one.shared_checksums() == ("9dd4e461268c8034f5c8564e155c67a6", None)
     one.remove_shared("agent.conf")
     one.remove_shared("agent.conf")
-    assert one.shared_sums() == (None, None)
+    assert one.shared_checksums() == (None, None)
 
 
 def counter_cases() -> list[dict[str, object]]:
@@ -120,13 +120,13 @@ def test_counters_follow_a_replaced_file_and_go_on_after_a_restart(tmp_path: Pat
     second.close()
 
 
-def test_counters_go_on_in_memory_when_the_disk_fails(tmp_path: Path) -> None:
+def test_counters_continue_in_memory_when_the_disk_fails(tmp_path: Path) -> None:
     one = CounterFile(tmp_path / "nosuch" / "sender_counter")
     assert [one.next().local for _ in range(3)] == [1, 2, 3]
     assert "cannot be saved" in one.failure
 
 
-def test_positions(tmp_path: Path) -> None:
+def test_missing_positions_are_empty_and_a_damaged_file_raises_an_error(tmp_path: Path) -> None:
     one = store(tmp_path)
     assert one.load_positions() == []
     one.positions.write_text("{broken")
@@ -142,7 +142,7 @@ def test_only_regular_files_are_read(tmp_path: Path) -> None:
         read_text(tmp_path)
 
 
-def test_an_empty_bundle(tmp_path: Path) -> None:
+def test_an_empty_bundle_leaves_only_merged_mg(tmp_path: Path) -> None:
     one = store(tmp_path)
     (one.shared / "x").write_text("goes")
     one.apply_bundle(b"#default\n", Unpacked(files={}))

@@ -23,7 +23,7 @@ def test_a_table_is_read() -> None:
 
 
 @pytest.mark.parametrize("line", ["T10", "T10\tName\tTA9", "a\tb\tc\td", ""])
-def test_other_lines_are_faults(line: str) -> None:
+def test_invalid_table_lines_are_refused(line: str) -> None:
     with pytest.raises(ValueError, match="neither a tactic nor a technique"):
         parse_table(TEXT + line + "\n")
 

@@ -6,11 +6,11 @@ import logging
 
 import pytest
 
-from garrison.alerts.attack import TABLE, attack_table, shown_mitre
+from garrison.alerts.attack import TABLE, attack_table, mitre_object
 from garrison.analysis.event import MitreMark
 
 
-def test_the_table_is_whole_and_small() -> None:
+def test_the_table_is_complete_and_small() -> None:
     table = attack_table()
     assert len(table.tactics) == 15
     assert len(table.techniques) > 800
@@ -18,8 +18,8 @@ def test_the_table_is_whole_and_small() -> None:
     assert TABLE.stat().st_size < 64 * 1024
 
 
-def test_known_names() -> None:
-    assert shown_mitre(MitreMark(ids=(b"T1110.001", b"T1021.004"))) == {
+def test_known_ids_get_their_technique_and_tactic_names() -> None:
+    assert mitre_object(MitreMark(ids=(b"T1110.001", b"T1021.004"))) == {
         "id": ["T1110.001", "T1021.004"],
         "tactic": ["Credential Access", "Lateral Movement"],
         "technique": ["Password Guessing", "SSH"],
@@ -27,10 +27,10 @@ def test_known_names() -> None:
 
 
 def test_an_unknown_id_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
-    shown_mitre.cache_clear()
+    mitre_object.cache_clear()
     with caplog.at_level(logging.WARNING):
         for _ in range(3):
-            assert shown_mitre(MitreMark(ids=(b"T9\n\xff",))) == {
+            assert mitre_object(MitreMark(ids=(b"T9\n\xff",))) == {
                 "id": ["T9\n\udcff"],
                 "tactic": [],
                 "technique": [],

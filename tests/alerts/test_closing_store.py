@@ -56,7 +56,7 @@ def test_missed_days_are_signed_in_order_and_chained(tmp_path: Path) -> None:
     )
 
 
-def test_a_second_turn_changes_nothing(tmp_path: Path) -> None:
+def test_closing_a_day_twice_changes_nothing(tmp_path: Path) -> None:
     put(tmp_path, 24, b"one\n")
     close(tmp_path)
     before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
@@ -64,7 +64,7 @@ def test_a_second_turn_changes_nothing(tmp_path: Path) -> None:
     assert {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()} == before
 
 
-def test_a_kill_between_packing_and_removing(tmp_path: Path) -> None:
+def test_a_kill_between_compressing_and_removing_is_recovered(tmp_path: Path) -> None:
     plain = put(tmp_path, 24, b"one\n")
     packed = plain.with_name(plain.name + ".gz")
     packed.write_bytes(b"half")
@@ -82,7 +82,7 @@ def test_a_day_without_alerts_keeps_the_chain(tmp_path: Path) -> None:
     assert ") = none" in (tmp_path / "alerts/2026/Nov/ossec-alerts-24.json.sum").read_text()
 
 
-def test_switched_off(tmp_path: Path) -> None:
+def test_disabled_signing_and_compression_leave_the_file_alone(tmp_path: Path) -> None:
     plain = put(tmp_path, 24, b"one\n")
     close(tmp_path, sign=False, compress=False)
     assert [path.name for path in plain.parent.iterdir()] == [plain.name]

@@ -37,13 +37,13 @@ def test_a_filled_template_equals_the_object(static: list[str], dynamic: list[by
     assert filled == (encode_json(wanted) if wanted else b"")
 
 
-def test_any_depth() -> None:
+def test_a_deeply_nested_name_gets_a_template() -> None:
     shape = make_shape(((), (b".".join([b"a"] * 5_000),)))
     assert shape.order == [0]
     assert b"".join(shape.pieces) == b'{"a":' * 5_000 + b'""' + b"}" * 5_000
 
 
-def test_names_that_are_no_text_are_refused() -> None:
+def test_non_utf8_names_are_refused() -> None:
     with pytest.raises(TypeError):
         make_shape(((), (b"\xff",)))
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.alerts.json_text import MAX_CHECKED_BYTES, encode_foreign, encode_json, escaped
+from garrison.alerts.json_text import MAX_CHECKED_BYTES, encode_any_json, encode_json, escape_json_string
 
 SAMPLES: list[tuple[Any, bytes]] = [
     ({"a": "x/y", "b": 1}, b'{"a":"x/y","b":1}'),
@@ -28,16 +28,16 @@ SAMPLES: list[tuple[Any, bytes]] = [
 
 
 @pytest.mark.parametrize(("value", "expected"), SAMPLES)
-def test_samples(value: Any, expected: bytes) -> None:
+def test_both_encoders_give_the_expected_json(value: Any, expected: bytes) -> None:
     assert encode_json(value) == expected
-    assert encode_foreign(value) == expected
+    assert encode_any_json(value) == expected
 
 
 def test_a_lone_surrogate_is_encoded() -> None:
     assert encode_json({"a": "\ud800"}) == b'{"a":"\xed\xa0\x80"}'
 
 
-def test_deep_nesting() -> None:
+def test_deeply_nested_values_are_encoded() -> None:
     value: Any = "\udcff"
     for _ in range(3000):
         value = [value]
@@ -60,7 +60,7 @@ JSON = st.recursive(
 
 @given(JSON)
 def test_the_slow_encoder_equals_the_fast_one(value: Any) -> None:
-    assert encode_foreign(value) == orjson.dumps(value)
+    assert encode_any_json(value) == orjson.dumps(value)
 
 
 @given(st.binary(max_size=80))
@@ -77,4 +77,4 @@ def test_round_trip_of_bytes(raw: bytes) -> None:
 def test_each_byte_is_escaped_as_the_slow_encoder_does(before: bytes) -> None:
     for byte in range(256):
         text = before + bytes([byte])
-        assert b'"' + escaped(text) + b'"' == encode_foreign(text)
+        assert b'"' + escape_json_string(text) + b'"' == encode_any_json(text)

@@ -63,7 +63,7 @@ def corpus() -> list[Verdict]:
     return found
 
 
-def test_all_logs_of_the_corpus() -> None:
+def test_both_encoders_agree_on_all_logs_of_the_corpus() -> None:
     if not lines("cases.jsonl"):
         pytest.skip(ABSENT)
     for made in corpus():
@@ -125,7 +125,7 @@ verdicts = st.builds(
 
 @settings(max_examples=300, deadline=None)
 @given(verdicts)
-def test_any_event(parts: dict) -> None:  # type: ignore[type-arg]
+def test_both_encoders_agree_on_any_event(parts: dict) -> None:  # type: ignore[type-arg]
     subject = event(
         at=AT + parts["after"],
         location=parts["location"],
@@ -154,7 +154,7 @@ def test_file_integrity_is_encoded_by_record() -> None:
     assert b'"syscheck":{"path":"/etc/a","event":"modified"}' in same(verdict(subject))
 
 
-def test_without_a_cluster_and_without_a_node_name() -> None:
+def test_both_encoders_agree_without_cluster_and_node_name() -> None:
     for context in (Context(manager_name="vm"), Context(manager_name="v\u00e4", cluster_name="c")):
         same(verdict(), AlertLines(context), context)
 

@@ -7,11 +7,11 @@ from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, AR
 from garrison.config.model import GlobalConfig, InternalOptions, ManagerConfig
 
 
-def test_shipped_configuration_is_the_plan_without_changes() -> None:
+def test_the_default_configuration_gives_the_default_plan() -> None:
     assert sink_plan(ManagerConfig()) == SinkPlan(spool=True)
 
 
-def test_every_option_arrives() -> None:
+def test_every_option_is_applied_to_the_plan() -> None:
     wanted = GlobalConfig(
         jsonout_output=False,
         alerts_log=False,
@@ -27,6 +27,6 @@ def test_every_option_arrives() -> None:
     assert plan.rotation == Rotation(interval_s=3600, max_bytes=5_000_000)
 
 
-def test_a_layout_of_its_own_needs_no_alerts_log_option() -> None:
+def test_a_custom_layout_needs_no_alerts_log_option() -> None:
     plan = SinkPlan(alerts_text=False, custom_layout=b"$RULEID", firewall=False)
     assert plan.streams() == [ALERTS_JSON, ALERTS_TEXT]

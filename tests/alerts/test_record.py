@@ -8,7 +8,7 @@ import time
 import pytest
 
 from garrison.alerts.json_text import encode_json
-from garrison.alerts.record import Context, NestedFields, alert_object, data_object, local_time
+from garrison.alerts.record import Context, NestedFields, alert_object, data_object, format_local_time
 from garrison.analysis.event import DecoderInfo, Event, RuleInfo, Verdict
 from tests.alerts.samples import event, rule, verdict
 
@@ -28,7 +28,7 @@ def _utc(monkeypatch: pytest.MonkeyPatch) -> None:
     time.tzset()
 
 
-def test_sample_of_an_agent() -> None:
+def test_an_alert_of_an_agent_equals_the_stock_sample() -> None:
     """The first example of docs/protocol/alerts.md 2.6, without its ATT&CK names."""
     log = b"Mar  3 10:00:00 web01 sshd[411]: Failed password for invalid user eve from 203.0.113.9 port 4000 ssh2"
     subject = event(
@@ -61,7 +61,7 @@ def test_sample_of_an_agent() -> None:
     )
 
 
-def test_sample_without_decoder_or_rule() -> None:
+def test_an_event_without_decoder_or_rule_equals_the_stock_sample() -> None:
     subject = event(
         at=1795576976.471,
         location=b"(web01) 10.0.0.5->/var/log/x.log",
@@ -76,7 +76,7 @@ def test_sample_without_decoder_or_rule() -> None:
     )
 
 
-def test_sample_of_a_host_without_an_agent() -> None:
+def test_an_event_of_a_host_without_an_agent_equals_the_stock_sample() -> None:
     subject = event(
         at=1795577100.161,
         location=b"(ssh_integrity_check_linux) root@192.0.2.1->syscheck",
@@ -91,7 +91,7 @@ def test_sample_of_a_host_without_an_agent() -> None:
     )
 
 
-def test_sample_of_an_assessment() -> None:
+def test_an_assessment_alert_has_compliance_fields_and_file_lists() -> None:
     fields = {
         "sca.type": "check",
         "sca.check.id": "28500",
@@ -111,7 +111,7 @@ def test_sample_of_an_assessment() -> None:
     assert found["data"]["sca"]["check"]["file"] == ["/etc/x", "/etc/y"]
 
 
-def test_compliance_of_rootcheck() -> None:
+def test_only_rootcheck_rules_take_compliance_tags_from_the_log() -> None:
     log = b"System Audit: CIS - Test check {CIS: 1.1.1 RHEL7} {PCI_DSS: 2.2, 2.2.1}. File: /etc/fstab. {not: <this>}"
     found = json.loads(made(event(full_log=log), rule(groups=b"ossec,rootcheck,gdpr_IV_30.1.g,")))
     assert list(found["rule"].items())[-4:] == [
@@ -140,7 +140,9 @@ def test_compliance_of_rootcheck() -> None:
         (b"a>b", b"000", {"id": "000", "name": "vm"}, "a>b"),
     ],
 )
-def test_agents_and_places(location: bytes, agent_id: bytes, agent: dict[str, str], shown: str) -> None:
+def test_agent_and_location_are_derived_from_the_event_source(
+    location: bytes, agent_id: bytes, agent: dict[str, str], shown: str
+) -> None:
     subject = event(location=location, agent_id=agent_id)
     subject.hostname = b""
     found = alert_object(verdict(subject), CONTEXT, "1.0")
@@ -164,7 +166,7 @@ def test_labels_nest_and_known_addresses_take_precedence() -> None:
 
 def test_milliseconds_are_cut() -> None:
     assert [
-        local_time(1795576975 + part)[19:23] for part in (0.0, 0.666, 0.6669, 0.999999, 0.001, 0.0009)
+        format_local_time(1795576975 + part)[19:23] for part in (0.0, 0.666, 0.6669, 0.999999, 0.001, 0.0009)
     ] == [
         ".000",
         ".666",
@@ -214,7 +216,9 @@ def test_header_stands_behind_data_when_only_the_host_is_known() -> None:
         ([("a", "x" * 200), ("b" * 200, "y")], {"a": "x" * 200, "b" * 200: "y"}),
     ],
 )
-def test_nesting(fields: list[tuple[str, str]], expected: dict[str, object]) -> None:
+def test_dotted_field_names_become_nested_objects(
+    fields: list[tuple[str, str]], expected: dict[str, object]
+) -> None:
     static = {"srcip": b"0"} if fields[0][0] == "SrcIP" else {}
     subject = event(static=static, dynamic=[(name.encode(), value.encode()) for name, value in fields])
     found = data_object(subject)
@@ -222,7 +226,7 @@ def test_nesting(fields: list[tuple[str, str]], expected: dict[str, object]) -> 
     assert json.dumps(found) == json.dumps(expected)
 
 
-def test_a_deep_name_costs_no_stack() -> None:
+def test_a_deeply_nested_name_causes_no_stack_overflow() -> None:
     nested = NestedFields()
     nested.add(".".join("a" * 5_000), "x")
     nested.add("a", "y")

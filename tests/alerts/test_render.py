@@ -13,20 +13,20 @@ from garrison.alerts.render import (
     archive_text,
     custom_text,
     firewall_text,
+    format_timestamp,
     is_archived,
-    stamp,
 )
 from tests.alerts.samples import AT, LOG, event, verdict
 
 WHEN = b"2026 Nov 25 03:22:55"
 
 
-def test_stamp() -> None:
-    assert stamp(AT, UTC) == WHEN
-    assert stamp(AT, timezone(timedelta(hours=-4))) == b"2026 Nov 24 23:22:55"
+def test_a_timestamp_is_formatted_in_the_given_time_zone() -> None:
+    assert format_timestamp(AT, UTC) == WHEN
+    assert format_timestamp(AT, timezone(timedelta(hours=-4))) == b"2026 Nov 24 23:22:55"
 
 
-def test_alert_of_this_host() -> None:
+def test_an_alert_of_the_manager_has_the_stock_text_format() -> None:
     assert alert_text(verdict(), "1795576975.520", WHEN) == (
         b"** Alert 1795576975.520: - syslog,sshd,authentication_success,gdpr_IV_32.2,\n"
         b"2026 Nov 25 03:22:55 gate->/var/log/auth.log\n"
@@ -37,7 +37,7 @@ def test_alert_of_this_host() -> None:
     )
 
 
-def test_alert_of_an_agent_with_everything() -> None:
+def test_an_agent_alert_with_all_fields_has_the_stock_text_format() -> None:
     subject = event(
         agent_id=b"001",
         location=b"(web01) 10.0.0.5->/var/log/auth.log",
@@ -64,7 +64,7 @@ def test_alert_of_an_agent_with_everything() -> None:
     )
 
 
-def test_file_integrity() -> None:
+def test_a_file_integrity_alert_lists_the_file_attributes() -> None:
     subject = event(full_log=b"File '/etc/a' modified\n", static={}, dynamic=[(b"file", b"/etc/a")])
     subject.extra = {
         "path": "/etc/a",
@@ -88,7 +88,7 @@ def test_file_integrity() -> None:
     )
 
 
-def test_archive_line() -> None:
+def test_events_are_archived_as_one_line_except_keepalives() -> None:
     assert archive_text(event(full_log=b"hello"), WHEN) == WHEN + b" gate->/var/log/auth.log hello\n"
     assert not is_archived(event(location=b"ossec-keepalive"))
     assert not is_archived(event(location=b"(a) any->ossec-keepalive"))
@@ -106,7 +106,7 @@ def test_archive_line() -> None:
         (b"hm", b"UNKNOWN"),
     ],
 )
-def test_firewall_line(action: bytes, word: bytes) -> None:
+def test_only_complete_firewall_events_get_a_firewall_line(action: bytes, word: bytes) -> None:
     six = {
         "action": action,
         "protocol": b"TCP",
@@ -122,7 +122,7 @@ def test_firewall_line(action: bytes, word: bytes) -> None:
     assert firewall_text(event(category="firewall", static=six), WHEN) is None
 
 
-def test_own_layout_replaces_tokens_once() -> None:
+def test_a_custom_layout_replaces_tokens_once() -> None:
     layout = b"$TIMESTAMP|$FTELL|$RULEALERT|$HOSTNAME|$LOCATION|$RULEID|$RULELEVEL|"
     layout += b"$SRCIP|$DSTUSER|$FULLLOG|$RULECOMMENT|$X"
     subject = event(full_log=b"a\n$RULEID", static={})
@@ -131,7 +131,7 @@ def test_own_layout_replaces_tokens_once() -> None:
     )
 
 
-def test_json_line() -> None:
+def test_an_alert_is_encoded_as_one_json_line_with_raw_bytes() -> None:
     assert alert_json({"a": "\udcff/"}) == b'{"a":"\xff/"}\n'
 
 

@@ -35,7 +35,7 @@ def ordered(subject: RuleInfo, **binding: object) -> bool:
     return bool(Responses(RespondingConfig(responses=(response,)), "").of(said))
 
 
-def test_rules_order_by_level_group_and_id() -> None:
+def test_responses_are_triggered_by_level_group_and_rule_id() -> None:
     assert ordered(rule_info(), level=5) and not ordered(rule_info(), level=6)
     assert ordered(rule_info(), rules_group="authentication_failed|win") and not ordered(
         rule_info(), rules_group="^auth"
@@ -49,19 +49,19 @@ def test_rules_order_by_level_group_and_id() -> None:
     assert not ordered(rule_info())
 
 
-def test_rules_that_order_nothing() -> None:
+def test_level_0_rules_and_rules_that_forbid_responses_trigger_none() -> None:
     assert not ordered(rule_info(level=0), rules_id=(200101,))
     assert not ordered(rule_info(allows_response=False), rules_id=(200101,))
 
 
-def test_an_event_that_is_ignored_orders_nothing() -> None:
+def test_an_ignored_event_triggers_no_response() -> None:
     assert given(verdict(level=5), DROP)
     quiet = verdict(level=5)
     quiet.is_recorded = False
     assert given(quiet, DROP) == []
 
 
-def test_the_encoded_order() -> None:
+def test_a_response_command_contains_origin_arguments_and_alert() -> None:
     (order,) = given(verdict(event(agent_id=b"001", location=AGENT)), replace(DROP, extra_args=("-x",)))
     assert (order.target, order.name) == ("001", "drop600")
     value = json.loads(order.payload)
@@ -84,7 +84,9 @@ def test_the_encoded_order() -> None:
         ({"on_sender": True}, b"../1", []),
     ],
 )
-def test_targets(where: dict[str, object], agent: bytes, targets: list[str]) -> None:
+def test_the_response_location_selects_the_target_agents(
+    where: dict[str, object], agent: bytes, targets: list[str]
+) -> None:
     response = replace(DROP, **{"on_sender": False, **where})  # type: ignore[arg-type]
     found = given(verdict(event(agent_id=agent, location=AGENT)), response)
     assert [order.target for order in found] == targets
@@ -104,11 +106,11 @@ def test_targets(where: dict[str, object], agent: bytes, targets: list[str]) -> 
         ("0.0.0.0/0", b"no address", False),
     ],
 )
-def test_the_white_list(text: str, address: bytes, is_spared: bool) -> None:
+def test_a_white_list_entry_matches_only_its_addresses(text: str, address: bytes, is_spared: bool) -> None:
     assert (address in WhiteList([text])) == is_spared
 
 
-def test_no_order_for_addresses_on_the_white_list() -> None:
+def test_an_address_on_the_white_list_triggers_no_response() -> None:
     assert given(verdict(), DROP, white=("10.0.0.0/8", "203.0.113.0/24")) == []
     assert given(verdict(event(static={})), DROP, white=("0.0.0.0/0",)) != []
 
@@ -136,7 +138,7 @@ def test_invalid_addresses_and_users_are_refused(static: dict[str, bytes]) -> No
 
 
 @pytest.mark.parametrize("user", [b"-l", b"a b", b"a" * 129])
-def test_an_impossible_user_does_not_protect_an_address(user: bytes) -> None:
+def test_an_invalid_user_does_not_prevent_blocking_the_address(user: bytes) -> None:
     subject = event(agent_id=b"001", location=AGENT, static={"srcip": b"2001:db8::1", "dstuser": user})
     (order,) = given(verdict(subject), DROP)
     assert json.loads(order.payload)["parameters"]["alert"]["data"] == {"srcip": "2001:db8::1"}

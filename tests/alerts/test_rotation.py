@@ -17,11 +17,11 @@ from garrison.alerts.rotation import (
     FileDigests,
     OutputStream,
     Rotation,
-    day_ends,
+    choose_next_file,
+    choose_resume_file,
     decode_name,
-    resume,
-    successor,
-    sum_text,
+    find_unfinished_days,
+    format_sum_file,
 )
 
 DAY = date(2026, 11, 25)
@@ -38,7 +38,7 @@ FIRST = DayFile(stream=ALERTS_JSON, day=DAY)
         (FIREWALL_TEXT, 0, "firewall/2026/Nov/ossec-firewall-25.log", "firewall/firewall.log"),
     ],
 )
-def test_names(stream: OutputStream, part: int, path: str, link: str) -> None:
+def test_day_file_names_are_built_and_decoded(stream: OutputStream, part: int, path: str, link: str) -> None:
     file = DayFile(stream=stream, day=DAY, part=part)
     assert file.path == path
     assert stream.link_path == link
@@ -58,7 +58,7 @@ def test_names(stream: OutputStream, part: int, path: str, link: str) -> None:
         ".ossec-alerts-25.json.gz.tmp",
     ],
 )
-def test_other_names_are_not_ours(name: str) -> None:
+def test_unrelated_file_names_decode_to_none(name: str) -> None:
     assert decode_name(ALERTS_JSON, name) is None
 
 
@@ -78,8 +78,10 @@ NIGHT = date(2026, 11, 26)
         (DAY, 9999, 0, Rotation(interval_s=3600), None),
     ],
 )
-def test_successor(today: date, open_for_s: float, size: int, rotation: Rotation, part: int | None) -> None:
-    found = successor(FIRST, today=today, open_for_s=open_for_s, size_bytes=size, rotation=rotation)
+def test_the_next_file_is_chosen_by_day_size_and_interval(
+    today: date, open_for_s: float, size: int, rotation: Rotation, part: int | None
+) -> None:
+    found = choose_next_file(FIRST, today=today, open_for_s=open_for_s, size_bytes=size, rotation=rotation)
     assert found == (None if part is None else DayFile(stream=ALERTS_JSON, day=today, part=part))
 
 
@@ -94,30 +96,32 @@ def test_successor(today: date, open_for_s: float, size: int, rotation: Rotation
         ({"ossec-alerts-25.json": 10, "ossec-alerts-25.json.gz": 10}, 1),
     ],
 )
-def test_resume(sizes: dict[str, int], part: int) -> None:
-    assert resume(ALERTS_JSON, DAY, sizes, Rotation(max_bytes=1000)).part == part
+def test_a_restart_resumes_at_the_right_part_of_the_day(sizes: dict[str, int], part: int) -> None:
+    assert choose_resume_file(ALERTS_JSON, DAY, sizes, Rotation(max_bytes=1000)).part == part
 
 
-def test_days_that_are_not_finished() -> None:
+def test_unfinished_past_days_are_planned_for_signing_and_compression() -> None:
     months = {
         (2026, 10): ["ossec-alerts-31.json", "ossec-alerts-30.json.gz", "ossec-alerts-99.json"],
         (2026, 11): ["ossec-alerts-24-001.json", "ossec-alerts-24.json", "ossec-alerts-25.json", "other"],
     }
-    ends = day_ends(ALERTS_JSON, months, DAY, sign=True, compress=True)
+    ends = find_unfinished_days(ALERTS_JSON, months, DAY, sign=True, compress=True)
     assert [(end.day, [part.part for part in end.parts], end.sign) for end in ends] == [
         (date(2026, 10, 31), [0], True),
         (date(2026, 11, 24), [0, 1], True),
     ]
     signed = {(2026, 11): ["ossec-alerts-24.json", "ossec-alerts-24.json.sum"]}
-    assert [end.sign for end in day_ends(ALERTS_JSON, signed, DAY, sign=True, compress=True)] == [False]
-    assert day_ends(ALERTS_JSON, signed, DAY, sign=True, compress=False) == []
-    assert [end.parts for end in day_ends(ALERTS_JSON, {}, DAY, sign=True, compress=True)] == [()]
-    assert day_ends(ALERTS_JSON, {}, DAY, sign=False, compress=True) == []
+    assert [end.sign for end in find_unfinished_days(ALERTS_JSON, signed, DAY, sign=True, compress=True)] == [
+        False
+    ]
+    assert find_unfinished_days(ALERTS_JSON, signed, DAY, sign=True, compress=False) == []
+    assert [end.parts for end in find_unfinished_days(ALERTS_JSON, {}, DAY, sign=True, compress=True)] == [()]
+    assert find_unfinished_days(ALERTS_JSON, {}, DAY, sign=False, compress=True) == []
 
 
-def test_sum_text() -> None:
-    (end,) = day_ends(ALERTS_JSON, {}, DAY, sign=True, compress=False)
-    assert sum_text(end, FileDigests(md5="a", sha1="b", sha256="c"), ABSENT) == (
+def test_the_checksum_file_lists_current_and_chained_digests() -> None:
+    (end,) = find_unfinished_days(ALERTS_JSON, {}, DAY, sign=True, compress=False)
+    assert format_sum_file(end, FileDigests(md5="a", sha1="b", sha256="c"), ABSENT) == (
         "Current checksum:\n"
         "MD5  (logs/alerts/2026/Nov/ossec-alerts-24) = a\n"
         "SHA1 (logs/alerts/2026/Nov/ossec-alerts-24) = b\n"

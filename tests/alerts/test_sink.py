@@ -120,7 +120,7 @@ def test_without_the_text_file_the_offset_is_that_of_the_json_file(tmp_path: Pat
     assert not (stage.logs / "alerts/alerts.log").exists()
 
 
-def test_which_verdicts_go_where(tmp_path: Path) -> None:
+def test_verdicts_are_routed_to_alerts_and_archives(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write(verdict(event(full_log=b"alert")))
         stage.write(verdict(event(full_log=b"level 0"), level=0))
@@ -144,7 +144,7 @@ def test_write_gives_the_line_of_the_alert(tmp_path: Path) -> None:
     play(tmp_path, story)
 
 
-def test_bytes_that_are_no_text_arrive_as_they_came(tmp_path: Path) -> None:
+def test_non_utf8_bytes_are_written_unchanged(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write(log=b"caf\xe9 \x01")
 
@@ -152,7 +152,7 @@ def test_bytes_that_are_no_text_arrive_as_they_came(tmp_path: Path) -> None:
     assert b'"full_log":"caf\xe9 \\u0001"' in (tmp_path / "alerts/alerts.json").read_bytes()
 
 
-def test_firewall_events(tmp_path: Path) -> None:
+def test_firewall_events_are_written_to_the_firewall_log(tmp_path: Path) -> None:
     six = {
         "action": b"DROP",
         "protocol": b"TCP",
@@ -169,7 +169,7 @@ def test_firewall_events(tmp_path: Path) -> None:
     assert b" DROP TCP 203.0.113.5:4000->10.0.0.9:22\n" in (tmp_path / "firewall/firewall.log").read_bytes()
 
 
-def test_midnight_without_any_event(tmp_path: Path) -> None:
+def test_files_rotate_at_midnight_without_any_event(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write(log=b"late")
         await stage.clock.advance(3)
@@ -198,7 +198,7 @@ def test_midnight_without_any_event(tmp_path: Path) -> None:
     play(tmp_path, story, begin=EVENING)
 
 
-def test_midnight_is_local(tmp_path: Path) -> None:
+def test_files_rotate_at_local_midnight(tmp_path: Path) -> None:
     async def run() -> None:
         clock = FakeClock(EVENING)
         sink = AlertSink(
@@ -216,7 +216,7 @@ def test_midnight_is_local(tmp_path: Path) -> None:
     assert (tmp_path / "alerts/2026/Nov/ossec-alerts-26.json").exists()
 
 
-def test_parts_within_a_day(tmp_path: Path) -> None:
+def test_a_day_is_split_into_parts_without_losing_alerts(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         for count in range(3):
             stage.write(log=b"%d" % count)
@@ -229,7 +229,9 @@ def test_parts_within_a_day(tmp_path: Path) -> None:
     assert stage.lines(f"{folder}-001.json")[0]["id"].endswith(".0")
 
 
-def test_full_disk(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_full_disk_is_reported_and_loses_no_alerts(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     caplog.set_level("INFO")
 
     async def story(stage: Stage) -> None:
@@ -254,7 +256,7 @@ def test_full_disk(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     assert [record.levelname for record in caplog.records] == ["ERROR", "INFO"]
 
 
-def test_room_waits_for_the_disk(tmp_path: Path) -> None:
+def test_backpressure_lasts_until_the_disk_accepts_writes(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.disk.free_bytes = 0
         await stage.sink.wait_for_room()
@@ -376,7 +378,7 @@ def test_the_number_of_lost_alerts_is_logged_if_queue_fails_too(
     assert "before the end: 2 of alerts/alerts.json, 2 of alerts/alerts.log." in caplog.text
 
 
-def test_at_its_end_the_sink_accepts_all_received_events(tmp_path: Path) -> None:
+def test_a_stopping_sink_accepts_all_received_events(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.disk.free_bytes = 0
         while stage.sink.has_room():
@@ -402,7 +404,7 @@ def test_a_day_is_not_closed_while_its_records_wait(tmp_path: Path) -> None:
     play(tmp_path, story, begin=EVENING)
 
 
-def test_a_restart_goes_on_in_the_same_file(tmp_path: Path) -> None:
+def test_a_restart_appends_to_the_same_file(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.write(log=b"x")
 
@@ -416,7 +418,7 @@ def test_a_restart_goes_on_in_the_same_file(tmp_path: Path) -> None:
     assert lines[1] == b'{"cut": "by a k'
 
 
-def test_a_thousand_alerts_are_a_few_calls(tmp_path: Path) -> None:
+def test_a_thousand_alerts_need_two_writes_and_two_syncs(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         await stage.clock.advance(1)
         before = stage.disk.writes
@@ -431,7 +433,7 @@ def test_a_thousand_alerts_are_a_few_calls(tmp_path: Path) -> None:
     play(tmp_path, story)
 
 
-def test_everything_in_real_threads(tmp_path: Path) -> None:
+def test_alerts_are_written_in_order_with_real_threads(tmp_path: Path) -> None:
     async def run() -> None:
         plan = replace(SinkPlan(), flush_after_s=0.001, sync_every_s=0.01)
         sink = AlertSink(tmp_path, plan, Context(manager_name="gate"), SystemClock())

@@ -38,7 +38,7 @@ def text(logs: Path, name: str = "alerts.json") -> bytes:
     return (logs / "alerts" / name).read_bytes()
 
 
-def test_link_and_modes(tmp_path: Path) -> None:
+def test_the_link_points_to_the_day_file_and_permissions_are_restricted(tmp_path: Path) -> None:
     old = os.umask(0o077)
     try:
         subject = store(tmp_path, FragileDisk())
@@ -51,7 +51,7 @@ def test_link_and_modes(tmp_path: Path) -> None:
     assert [path.stat().st_mode & 0o777 for path in day_file.parents[:3]] == [0o750] * 3
 
 
-def test_offset_counts_what_is_not_written_yet(tmp_path: Path) -> None:
+def test_the_offset_includes_pending_bytes(tmp_path: Path) -> None:
     subject = store(tmp_path, FragileDisk())
     subject.accept(b"12345\n")
     assert (subject.offset, subject.pending_bytes) == (6, 6)
@@ -89,7 +89,7 @@ def test_records_of_both_days_wait_in_order(tmp_path: Path) -> None:
     assert subject.is_idle
 
 
-def test_parts_by_size_and_interval(tmp_path: Path) -> None:
+def test_a_new_part_starts_at_the_size_limit_or_interval(tmp_path: Path) -> None:
     subject = store(tmp_path, FragileDisk(), rotation=Rotation(max_bytes=4, interval_s=7000))
     subject.accept(b"0123456\n")
     subject.rotate(DAY, 599)
@@ -112,7 +112,7 @@ def test_parts_by_size_and_interval(tmp_path: Path) -> None:
     assert text(tmp_path) == b"three\n"
 
 
-def test_full_disk_goes_on_at_the_byte_where_it_stopped(tmp_path: Path) -> None:
+def test_writing_resumes_at_the_same_byte_after_a_full_disk(tmp_path: Path) -> None:
     disk = FragileDisk()
     subject = store(tmp_path, disk)
     for record in (b"aaaa\n", b"bbbb\n", b"cccc\n"):
@@ -133,7 +133,7 @@ def test_full_disk_goes_on_at_the_byte_where_it_stopped(tmp_path: Path) -> None:
     assert text(tmp_path) == b"aaaa\nbbbb\ncccc\ndddd\n"
 
 
-def test_a_disk_that_is_mounted_anew_is_written_again(tmp_path: Path) -> None:
+def test_writing_resumes_after_a_remount(tmp_path: Path) -> None:
     disk = FragileDisk(free_bytes=8)
     subject = store(tmp_path, disk)
     subject.accept(b"12345\n")
@@ -200,7 +200,7 @@ def test_a_start_after_a_kill_ends_the_last_record(
     assert text(tmp_path, stream.link) == mended + b"next\n"
 
 
-def test_removed_files_come_back(tmp_path: Path) -> None:
+def test_removed_files_are_created_again(tmp_path: Path) -> None:
     subject = store(tmp_path, FragileDisk())
     subject.accept(b"gone\n")
     flush(subject)

@@ -51,7 +51,7 @@ def tried(made: ChildIndex, hits: set[int], **fields: bytes) -> list[int]:
     return [node.rule.number for node in made.candidates(subject, hits)]
 
 
-def test_each_kind_in_the_order_of_trial() -> None:
+def test_each_kind_of_key_selects_children_in_evaluation_order() -> None:
     made = filed()
     assert tried(made, set(), hostname=b"") == [7]
     assert tried(made, {30, 99}) == [0, 1, 6, 7]
@@ -60,11 +60,11 @@ def test_each_kind_in_the_order_of_trial() -> None:
     assert tried(made, set(), dstuser=b"ana", hostname=b"x") == [7]
 
 
-def test_few_are_all_tried() -> None:
+def test_a_small_set_of_children_is_tried_completely() -> None:
     assert tried(ChildIndex(NODES[:3]), set()) == [0, 1, 2]
 
 
-def test_where_values_do_not_repeat_whoever_asks_is_tried() -> None:
+def test_a_field_table_with_no_repeated_values_returns_all_candidates() -> None:
     table = FieldTable()
     table.add_pattern(0, compile_pattern(b"a", OSREGEX), negated=False)
     table.add_pattern(1, compile_pattern(b"b", OSREGEX), negated=False)

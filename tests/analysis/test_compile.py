@@ -16,12 +16,12 @@ def ids(number_of: object) -> set[int]:
     return {rule.info.id for rule in number_of.program.rules}  # type: ignore[attr-defined]
 
 
-def test_a_good_ruleset_is_whole() -> None:
+def test_a_valid_ruleset_is_loaded_completely() -> None:
     found = compile_usable(source(child(101, "")))
     assert (ids(found), found.left_out) == ({1, 100, 101, 200}, ())
 
 
-def test_broken_files_go_and_what_hangs_below_them_with_a_warning() -> None:
+def test_broken_files_are_skipped_and_dependent_rules_get_a_warning() -> None:
     mine = source(child(101, ""))
     dangling = SourceFile(
         path="z.xml", text=f'<group name="g,">{child(103, "", parent="102")}</group>'.encode()
@@ -35,13 +35,13 @@ def test_broken_files_go_and_what_hangs_below_them_with_a_warning() -> None:
     assert [fault.path for fault in found.program.warnings] == ["z.xml"]
 
 
-def test_rules_of_a_missing_decoder_go_too() -> None:
+def test_rule_files_that_need_a_missing_decoder_are_skipped() -> None:
     mine = source(child(101, "<decoded_as>tst</decoded_as>"), decoders="<decoder>")
     found = compile_usable(mine)
     assert (ids(found), found.left_out) == ({1, 100, 200}, ("decoders.xml", "my.xml"))
 
 
-def test_an_end_comes_even_where_nothing_is_left() -> None:
+def test_compiling_terminates_even_if_all_files_are_broken() -> None:
     assert compile_usable(replace(source(""), rules=(BROKEN,))).program.rules == []
     fault = Diagnostic(path="<ruleset>", line=0, found="x", expected="y")
     found = compile_usable(replace(source(""), faults=(fault,)))

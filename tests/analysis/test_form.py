@@ -11,7 +11,7 @@ from garrison.analysis.run import build_form
 from garrison.core import osregex
 
 
-def test_the_form_is_the_one_asked_for() -> None:
+def test_tests_run_the_requested_compiled_or_plain_build() -> None:
     wanted = os.environ.get("GARRISON_FORM")
     if wanted is None:
         pytest.skip("no form is asked for: GARRISON_FORM=compiled or plain asks")

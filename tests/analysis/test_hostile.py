@@ -49,7 +49,7 @@ HUGE = [
 
 
 @pytest.mark.parametrize("message", HUGE, ids=range(len(HUGE)))
-def test_huge_events_end(message: bytes) -> None:
+def test_analysis_of_huge_events_terminates(message: bytes) -> None:
     analyze(Analyzer(starter_program(), host_name=b"m"), message)
 
 
@@ -65,7 +65,7 @@ def test_memory_of_events_is_bounded() -> None:
 
 @settings(max_examples=300, deadline=None)
 @given(st.text(alphabet='<>/="groupule idlv123\n-!\\$', max_size=200))
-def test_any_rule_file_compiles_or_tells_its_faults(text: str) -> None:
+def test_any_rule_file_compiles_or_reports_its_errors(text: str) -> None:
     source = Source(rules=(SourceFile(path="x.xml", text=text.encode()),))
     try:
         compile_program(source)
@@ -73,7 +73,7 @@ def test_any_rule_file_compiles_or_tells_its_faults(text: str) -> None:
         assert all(fault.path == "x.xml" for fault in error.faults)
 
 
-def test_all_faults_are_told_at_once_with_file_line_and_rule() -> None:
+def test_all_errors_are_reported_at_once_with_file_line_and_rule() -> None:
     text = b"""<group name="a,">
   <rule id="200001" level="99">
     <match>x</match>
@@ -100,6 +100,6 @@ def test_long_names_of_programs_and_long_addresses_are_not_remembered() -> None:
     decoding = Decoding(starter_program().decoders)
     for number in range(50):
         decoding._matching_roots(b"p%d" % number + b"x" * 60_000)
-        assert conditions._address(b"%d" % number + b"1" * 60_000) is None
+        assert conditions._parse_address(b"%d" % number + b"1" * 60_000) is None
     assert not decoding._by_program
-    assert conditions._address(b"10.0.0.1") == (4, 0x0A000001)
+    assert conditions._parse_address(b"10.0.0.1") == (4, 0x0A000001)

@@ -15,7 +15,7 @@ def seen(lab: Lab, *texts: str) -> list[bool]:
     return [lab.id(text, program="seen") == 101 for text in texts]
 
 
-def test_first_seen() -> None:
+def test_first_seen_matches_each_combination_of_fields_once() -> None:
     """Example of docs/protocol/rules.md 5.8: a new address alone is not a first sight, a new user is."""
     lab = Lab("", base=SEEN)
     logs = ("user bob from 1.1.1.1", "user bob from 1.1.1.1", "user n from 1.1.1.1", "user n from 2.2.2.2")
@@ -50,7 +50,7 @@ def ids_decoder() -> str:
     </decoder>"""
 
 
-def test_intrusion_alerts_that_begin_alike_are_one() -> None:
+def test_similar_intrusion_alerts_count_as_already_seen() -> None:
     """The line is `f  USER      `, with three bytes before the user. Source: docs/protocol/decoding.md 6."""
     base = SEEN.replace('noalert="1">', 'noalert="1"> <category>ids</category>')
     base = base.replace(
@@ -82,7 +82,7 @@ def test_a_first_seen_line_has_no_newline_and_stays_distinct() -> None:
     assert all(b"\n" not in line for line in lab.analyzer.state.first_seen.take_changes())
 
 
-def test_check_diff() -> None:
+def test_check_diff_matches_only_a_changed_log() -> None:
     """Source: docs/protocol/rules.md 5.7."""
     lab = Lab(child(101, "<check_diff />", 'level="7" frequency="9"'))
     assert lab.ids("same", "same", "changed", "changed") == [100, 100, 101, 100]
@@ -101,6 +101,6 @@ def test_check_diff_is_kept_for_each_host() -> None:
     ]
 
 
-def test_check_diff_takes_the_place_of_the_search() -> None:
+def test_check_diff_replaces_the_search_of_earlier_events() -> None:
     lab = Lab(child(101, "<check_diff /><if_matched_sid>100</if_matched_sid>", 'level="7" frequency="9"'))
     assert lab.ids("a", "b", "b", "c") == [100, 101, 100, 101]

@@ -25,7 +25,7 @@ def stored_logs(queue: Path) -> dict[tuple[bytes, int], bytes]:
     return {(key[1], key[2]): table.get(key) for _, key in table.of_kind(DIFFERENCES)}
 
 
-def test_lines_come_back_with_their_senders(tmp_path: Path) -> None:
+def test_first_seen_lines_are_restored_with_their_senders(tmp_path: Path) -> None:
     store = MemoryStore(tmp_path)
     assert loaded(tmp_path).first_seen.all_lines() == []
     lines = [(b"001", b"sshd  root"), (b"001", b"su \xff"), (b"a b\n", b"#sender:002 ana")]
@@ -50,7 +50,7 @@ def test_a_flood_in_the_file_costs_only_its_sender_after_a_restart(tmp_path: Pat
     assert {cut.sender for cut in state.table.cuts()} == {b"002"}
 
 
-def test_an_overgrown_file_is_written_anew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_file_is_rewritten(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(memory_store, "REWRITE_AFTER_BYTES", 20)
     store = MemoryStore(tmp_path)
     store.save([(b"001", b"a 1")], {})
@@ -61,7 +61,7 @@ def test_an_overgrown_file_is_written_anew(tmp_path: Path, monkeypatch: pytest.M
     assert (tmp_path / "fts/fts-queue").read_bytes() == b"#sender:001\na 2\n" and not store.is_overgrown
 
 
-def test_a_cut_log_leaves_no_folder_behind(tmp_path: Path) -> None:
+def test_an_evicted_log_leaves_no_folder_behind(tmp_path: Path) -> None:
     store = MemoryStore(tmp_path)
     store.save([], {(b"a/b", 1): b"x" * 3_000, (b"web01", 1): b"y" * 3_000})
     store.save([], loaded(tmp_path, 5_000).differences.take_changes())
@@ -83,7 +83,7 @@ HOSTS = [
 ]
 
 
-def test_kept_logs_come_back_for_any_host(tmp_path: Path) -> None:
+def test_stored_logs_are_restored_for_any_host_name(tmp_path: Path) -> None:
     queue = tmp_path / "queue"
     store = MemoryStore(queue)
     kept: dict[tuple[bytes, int], bytes | None] = {
@@ -99,7 +99,7 @@ def test_kept_logs_come_back_for_any_host(tmp_path: Path) -> None:
     assert len(stored_logs(queue)) == len(HOSTS) - 2
 
 
-def test_strange_files_are_passed_over(tmp_path: Path) -> None:
+def test_unexpected_files_are_skipped(tmp_path: Path) -> None:
     diff = tmp_path / "diff"
     (diff / "web01/100").mkdir(parents=True)
     (diff / "web01/100/last-entry").write_bytes(b"x" * 70_000)
@@ -113,7 +113,7 @@ def test_strange_files_are_passed_over(tmp_path: Path) -> None:
     assert stored_logs(tmp_path) == {}
 
 
-def test_a_disk_that_does_not_take_it_is_told(tmp_path: Path) -> None:
+def test_a_failed_disk_write_is_reported(tmp_path: Path) -> None:
     (tmp_path / "fts").write_text("no folder")
     with pytest.raises(StoreError):
         MemoryStore(tmp_path).save([(b"001", b"x")], {})

@@ -10,7 +10,7 @@ import pytest
 from garrison.analysis.event import Arrival
 from garrison.analysis.memory_table import NEVER, THROTTLES, WINDOWS, MemoryTable
 from garrison.analysis.run import Analyzer
-from garrison.pipeline.gaps import cut_problems
+from garrison.pipeline.gaps import memory_eviction_problems
 from tests.analysis.lab import AT, Lab, child, rule
 from tests.support.starter import starter_program
 
@@ -25,7 +25,7 @@ def fill(
         table.put((topic, sender, number), number + 1, sender, 100, AT, expires_at)
 
 
-def test_a_flood_costs_only_its_sender_and_only_its_topic() -> None:
+def test_a_flood_evicts_only_entries_of_its_sender_and_topic() -> None:
     table = MemoryTable(100_000)
     fill(table, b"001", 50)
     fill(table, b"002", 20, OTHER_TOPIC)
@@ -46,7 +46,7 @@ def test_a_new_sender_gets_its_share_of_a_full_table() -> None:
     assert {cut.sender for cut in table.cuts()} == {b"002"}
 
 
-def test_expired_entries_of_others_go_before_anything_is_cut() -> None:
+def test_expired_entries_are_removed_before_any_eviction() -> None:
     table = MemoryTable(100_000)
     for sender in range(70):
         fill(table, b"%03d" % sender, 1, expires_at=AT + 1)
@@ -175,9 +175,9 @@ def test_every_kind_of_memory_survives_the_flood_of_another_sender(kind: str, se
         send(2, f"host{number}", f"{number} bob")
     assert send(1, "victim", "attack  again") == (expected, is_alert)
     assert lab.analyzer.state.forgotten()[kind] > 0
-    (problem,) = cut_problems(lab.analyzer.state.table.cuts(), AT + 60)
+    (problem,) = memory_eviction_problems(lab.analyzer.state.table.cuts(), AT + 60)
     assert f"and {name} lost " in problem
-    assert not list(cut_problems(lab.analyzer.state.table.cuts(), AT + 3_600))
+    assert not list(memory_eviction_problems(lab.analyzer.state.table.cuts(), AT + 3_600))
 
 
 def test_a_login_after_a_brute_force_is_found_beside_traffic_of_the_same_host() -> None:

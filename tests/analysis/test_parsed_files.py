@@ -40,7 +40,7 @@ def test_only_files_that_changed_are_read() -> None:
     assert changed[0] is not first[0]
 
 
-def test_the_program_is_the_same_each_time() -> None:
+def test_cached_files_give_the_same_program() -> None:
     made, parsed = load_folder(FOLDER), ParsedFiles()
     wanted = outcome(made, None)
     assert wanted[0] == 200104
@@ -54,7 +54,7 @@ def test_the_program_is_the_same_each_time() -> None:
     assert outcome(made, parsed) == wanted
 
 
-def test_faults_are_told_each_time() -> None:
+def test_diagnostics_of_cached_files_are_reported_each_time() -> None:
     parsed, broken = ParsedFiles(), source(rule(300, "<if_sid>7</if_sid>") + "<nonsense/>")
     found = []
     for _ in range(2):
@@ -64,7 +64,7 @@ def test_faults_are_told_each_time() -> None:
     assert found[0] == found[1]
 
 
-def test_what_is_kept_is_bounded() -> None:
+def test_the_cache_is_bounded() -> None:
     parsed = ParsedFiles(max_bytes=2 * len(BASE))
     files = [SourceFile(path=f"{number}.xml", text=BASE.encode()) for number in range(3)]
     first = [parsed.rules(file)[0] for file in files]

@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.analysis.run import Analyzer
-from garrison.analysis.state import transferred
+from garrison.analysis.state import transfer_state
 from tests.analysis.lab import Lab
 
 NUMBERS = st.integers(101, 107)
@@ -99,7 +99,7 @@ def test_short_cuts_and_reloads_change_no_verdict(rules: list[str], logs: list[s
     half = len(logs) // 2
     first = shown(again.analyzer, again, logs[:half])
     other = Lab(text, is_log_test=False)
-    state = transferred(again.analyzer.state, again.program, other.program, 8192)
+    state = transfer_state(again.analyzer.state, again.program, other.program, 8192)
     other.at = again.at
     new = Analyzer(other.program, host_name=b"manager", state=state)
     found: list[object] = []

@@ -56,7 +56,7 @@ def test_without_folders_the_stock_ones_are_read(tmp_path: Path) -> None:
     assert [file.path for file in source.decoders] == ["ruleset/decoders/b.xml"]
 
 
-def test_included_files(tmp_path: Path) -> None:
+def test_included_files_are_loaded_and_a_missing_one_warns(tmp_path: Path) -> None:
     """A bare name means a stock file of its kind, with any configured folders. Each file is read once."""
     lay(tmp_path, "ruleset/rules/a.xml", "ruleset/decoders/d.xml", "etc/rules/a.xml", "etc/rules/b.xml")
     config = RulesetConfig(
@@ -86,13 +86,13 @@ def test_included_files(tmp_path: Path) -> None:
         ("rules/a.xml", ["etc/rules/a.xml", "etc/rules/b.xml"]),
     ],
 )
-def test_excluded_files(tmp_path: Path, excluded: str, left: list[str]) -> None:
+def test_excluded_files_are_not_loaded(tmp_path: Path, excluded: str, left: list[str]) -> None:
     lay(tmp_path, "etc/rules/a.xml", "etc/rules/b.xml")
     folders = (FolderConfig(path="etc/rules"), FolderConfig(path="etc/nowhere"))
     assert rules_of(tmp_path, rule_dirs=folders, rule_exclude=(excluded,)) == left
 
 
-def test_patterns_look_at_folder_and_name(tmp_path: Path) -> None:
+def test_a_folder_pattern_selects_files_by_folder_and_name(tmp_path: Path) -> None:
     lay(tmp_path, "etc/rules/a.xml", "etc/rules/axml", "etc/rules/a.xml.bak", "etc/rules/site-b.conf")
     assert rules_of(tmp_path, rule_dirs=(FolderConfig(path="etc/rules"),)) == ["etc/rules/a.xml"]
     site = FolderConfig(path="etc/rules", pattern="^etc/rules/site-")
@@ -103,7 +103,7 @@ def test_patterns_look_at_folder_and_name(tmp_path: Path) -> None:
     assert [fault.is_warning for fault in source.faults] == [False]
 
 
-def test_lists(tmp_path: Path) -> None:
+def test_lists_are_loaded_and_a_missing_one_warns(tmp_path: Path) -> None:
     lay(tmp_path, "etc/lists/a", "ruleset/rules/bare", "etc/lists/b")
     config = RulesetConfig(lists=("etc/lists/a.cdb", "bare", "etc/lists/b.cdb.old", "etc/lists/gone"))
     source = load_ruleset(config, AlertsConfig(), tmp_path)
@@ -116,7 +116,7 @@ def test_lists(tmp_path: Path) -> None:
     assert [fault.is_warning for fault in source.faults] == [True]
 
 
-def test_what_is_no_regular_file_does_not_hold_up(tmp_path: Path) -> None:
+def test_a_non_regular_file_is_skipped_without_blocking(tmp_path: Path) -> None:
     (tmp_path / "etc").mkdir()
     os.mkfifo(tmp_path / "etc/pipe.xml")
     source = load_ruleset(RulesetConfig(rule_include=("etc/pipe.xml",)), AlertsConfig(), tmp_path)
@@ -125,7 +125,9 @@ def test_what_is_no_regular_file_does_not_hold_up(tmp_path: Path) -> None:
     ]
 
 
-def test_a_file_that_is_too_large_is_not_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_file_is_an_error_and_is_not_truncated(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(ruleset_reader, "MAX_FILE_BYTES", 10)
     lay(tmp_path, "etc/rules/a.xml")
     source = load_ruleset(
@@ -136,7 +138,7 @@ def test_a_file_that_is_too_large_is_not_cut(tmp_path: Path, monkeypatch: pytest
     ]
 
 
-def test_a_folder_with_settings(tmp_path: Path) -> None:
+def test_the_settings_of_a_folder_select_its_rules_and_lists(tmp_path: Path) -> None:
     lay(
         tmp_path,
         "decoders/d.xml",
@@ -171,7 +173,7 @@ def test_a_folder_with_settings(tmp_path: Path) -> None:
         ('{"email_alert_level": 99}', "email_alert_level is 99"),
     ],
 )
-def test_settings_that_are_wrong(tmp_path: Path, text: str, found: str) -> None:
+def test_invalid_settings_are_refused(tmp_path: Path, text: str, found: str) -> None:
     (tmp_path / "ruleset.json").write_text(text)
     with pytest.raises(RuleError) as error:
         load_folder(tmp_path)

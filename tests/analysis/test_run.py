@@ -12,7 +12,7 @@ from tests.analysis.lab import AT, Lab, child, rule
 IGNORING = child(101, "<match>a</match>", 'level="8" ignore="4"')
 
 
-def test_within_the_ignored_time_the_parent_answers() -> None:
+def test_the_parent_rule_matches_during_the_ignore_time() -> None:
     """Measured: 101 (fired 1), 100 (2), 100 (3), after 5 s 101 (4), 100."""
     lab = Lab(IGNORING, is_log_test=False)
     found = []
@@ -50,20 +50,20 @@ def test_the_parent_counts_what_is_ignored_and_shows_no_earlier_logs() -> None:
     assert (len(verdicts[2].previous), verdicts[5].previous) == (2, ())
 
 
-def test_a_parent_of_level_zero_takes_the_event_in_silence() -> None:
+def test_a_level_zero_parent_takes_an_ignored_event_without_an_alert() -> None:
     base = '<group name="g,"><rule id="1" level="0" noalert="1"><description>r</description></rule></group>'
     lab = Lab(rule(101, "<match>a</match>", 'level="8" ignore="60"'), base=base, is_log_test=False)
     verdicts = [lab.analyze("a"), lab.analyze("a")]
     assert [(v.level, v.is_alert, v.is_recorded) for v in verdicts] == [(8, True, True), (0, False, True)]
 
 
-def test_a_root_that_is_ignored_says_nothing() -> None:
+def test_an_ignored_root_rule_gives_no_match() -> None:
     base = '<group name="g,"><rule id="1" level="3" ignore="60"><description>r</description></rule></group>'
     lab = Lab("", base=base, is_log_test=False)
     assert lab.ids("a", "a") == [1, None]
 
 
-def test_the_log_test_keeps_the_rule_and_begins_no_time_where_one_ended() -> None:
+def test_the_log_test_keeps_an_ignored_rule_and_does_not_restart_an_expired_timer() -> None:
     """Measured: ignore 60 s, events at 0, 0, 30, 61, 61, 61 give alert T F F T T F."""
     lab = Lab(child(101, "", 'level="8" ignore="60"'))
     found = []
@@ -76,22 +76,20 @@ def test_the_log_test_keeps_the_rule_and_begins_no_time_where_one_ended() -> Non
     assert all(alert == recorded for alert, recorded in found)
 
 
-def test_the_log_test_weighs_the_level_alone() -> None:
+def test_the_log_test_decides_an_alert_by_level_only() -> None:
     rules = child(101, "<match>a</match><options>no_log</options>", 'level="7"')
     rules += child(102, "<match>b</match><options>log_alert</options>", 'level="2"')
     assert [Lab(rules).analyze(text).is_alert for text in "ab"] == [True, False]
     assert [Lab(rules, is_log_test=False).analyze(text).is_alert for text in "ab"] == [False, True]
 
 
-def test_counters_count_every_answer_level_zero_included() -> None:
+def test_fired_times_counts_every_match_including_level_zero() -> None:
     lab = Lab(child(101, "<match>a</match>", 'level="0"'), is_log_test=False)
     assert [lab.analyze(text).fired_times for text in ("a", "b", "a", "a", "b")] == [1, 1, 2, 3, 2]
 
 
 @pytest.mark.parametrize("zone", ["UTC", "Asia/Kolkata"])
-def test_counters_begin_anew_with_the_hour_of_the_local_clock(
-    zone: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_counters_reset_each_hour_of_the_local_clock(zone: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TZ", zone)
     time.tzset()
     try:
@@ -126,7 +124,7 @@ def test_counters_begin_anew_with_the_hour_of_the_local_clock(
         ("&lt;$(x)&gt;", '{"x":"y"}', "&lt;y&gt;"),
     ],
 )
-def test_descriptions(text: str, log: str, expected: str) -> None:
+def test_descriptions_substitute_field_values(text: str, log: str, expected: str) -> None:
     lab = Lab(f'<rule id="101" level="5"><if_sid>100</if_sid><description>{text}</description></rule>')
     assert lab.analyze(log).description == expected.encode()
 
@@ -142,7 +140,7 @@ FORWARDS = """
 """
 
 
-def test_the_rule_that_a_forwarded_alert_names_answers() -> None:
+def test_a_forwarded_alert_matches_the_rule_that_it_names() -> None:
     alert = "Alert Level: 3; Rule: 101 - x; Location: gate->/a; srcip: 1.1.1.1; user: root; the log"
     lab = Lab(child(101, "<match>never</match>", 'level="8"'), decoders=FORWARDS, is_log_test=False)
     verdict = lab.analyze(alert, location="/var/log/in")
@@ -162,7 +160,7 @@ def test_the_rule_that_a_forwarded_alert_names_answers() -> None:
 
 
 @pytest.mark.parametrize("queue", ["1", "2"])
-def test_a_nul_cuts_nothing_off(queue: str) -> None:
+def test_a_nul_byte_is_replaced_and_does_not_truncate_the_log(queue: str) -> None:
     lab = Lab(child(101, "<match>after</match>"))
     log = b"\0\0Dec 10 10:00:00 host tst: before\0\0after\0"
     verdict = lab.analyzer.analyze(Arrival(queue=queue, location=b"192.0.2.7", message=log, at=AT))

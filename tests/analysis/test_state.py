@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from garrison.analysis.run import Analyzer
-from garrison.analysis.state import transferred
+from garrison.analysis.state import transfer_state
 from tests.analysis.lab import Lab, child, rule
 from tests.analysis.test_memory import SEEN
 
@@ -16,19 +16,19 @@ def reloaded(lab: Lab, rules: str, **texts: Any) -> Lab:
     """Return the same analyzer with another ruleset."""
     new = Lab(rules, is_log_test=False, **texts)
     new.at = lab.at
-    state = transferred(lab.analyzer.state, lab.program, new.program)
+    state = transfer_state(lab.analyzer.state, lab.program, new.program)
     new.analyzer = Analyzer(new.program, host_name=b"manager", state=state)
     return new
 
 
-def test_a_burst_goes_on_over_a_reload() -> None:
+def test_a_frequency_count_survives_a_reload() -> None:
     lab = Lab(BURST, is_log_test=False)
     assert lab.ids("a", "a") == [100, 100]
     same = reloaded(lab, "\n<!-- a word -->" + BURST)
     assert same.ids("a", "a", "a") == [100, 101, 100]
 
 
-def test_a_burst_goes_on_though_rules_come_and_go_around_it() -> None:
+def test_a_frequency_count_survives_changes_of_other_rules() -> None:
     lab = Lab(child(90, "<match>z</match>") + BURST, is_log_test=False)
     lab.ids("a", "z", "a", "a")
     moved = reloaded(lab, BURST + child(111, "<match>q</match>"))
@@ -41,7 +41,7 @@ def test_a_burst_counted_once_is_not_counted_again() -> None:
     assert reloaded(lab, BURST).ids("a", "a", "a", "a") == [100, 100, 100, 101]
 
 
-def test_a_group_goes_on_over_a_reload() -> None:
+def test_a_group_count_survives_a_reload() -> None:
     rules = rule(101, "<if_matched_group>g</if_matched_group>", 'level="10" frequency="4"')
     lab = Lab(rules, is_log_test=False)
     lab.ids("a", "a", "a")
@@ -61,7 +61,7 @@ def test_events_of_a_changed_rule_are_not_counted() -> None:
     assert reloaded(lab, BURST + changed).ids("a") == [100]
 
 
-def test_logs_are_still_looked_through_when_their_rule_is_gone() -> None:
+def test_earlier_logs_are_still_searched_after_their_rule_is_removed() -> None:
     search = rule(
         101, "<if_sid>100</if_sid><if_matched_regex>^bad</if_matched_regex>", 'level="9" frequency="2"'
     )
@@ -70,7 +70,7 @@ def test_logs_are_still_looked_through_when_their_rule_is_gone() -> None:
     assert reloaded(lab, search).ids("a") == [101]
 
 
-def test_counters_stay_with_unchanged_rules_and_begin_anew_with_others() -> None:
+def test_a_reload_keeps_counters_of_unchanged_rules_and_resets_the_others() -> None:
     rules = child(101, "<match>a</match>") + child(102, "<match>b</match>")
     lab = Lab(rules, is_log_test=False)
     lab.ids("a", "a", "b", "b")
@@ -88,7 +88,7 @@ def test_an_ignored_rule_stays_ignored() -> None:
     assert same.ids("a") == [101]
 
 
-def test_what_was_seen_and_kept_stays_seen_and_kept() -> None:
+def test_first_seen_lines_and_stored_logs_survive_a_reload() -> None:
     lab = Lab("", base=SEEN, is_log_test=False)
     assert lab.ids("user bob from 1.1.1.1", program="seen") == [101]
     new = reloaded(lab, child(102, ""), base=SEEN.replace("new", "other words"))
@@ -98,18 +98,18 @@ def test_what_was_seen_and_kept_stays_seen_and_kept() -> None:
     assert reloaded(lab, child(101, "<check_diff />", 'level="7"')).ids("same", "other") == [100, 101]
 
 
-def test_cuts_are_still_counted_after_a_reload() -> None:
+def test_eviction_counts_survive_a_reload() -> None:
     lab = Lab(BURST, is_log_test=False, memory_bytes=1)
     lab.ids("a", "a")
     assert reloaded(lab, "").analyzer.state.forgotten()["events"] == 2
 
 
-def test_of_two_rules_that_say_the_same_each_has_its_own_successor() -> None:
+def test_two_identical_rules_keep_separate_state_over_a_reload() -> None:
     root = rule(5, "<match>u=</match>", 'level="3"') + rule(
         5, "<match>u=</match>", 'level="3" overwrite="yes"'
     )
     lab = Lab(root, is_log_test=False)
     new = Lab(root, is_log_test=False)
     lab.analyzer.state.fired[:] = range(len(lab.program.rules))
-    state = transferred(lab.analyzer.state, lab.program, new.program)
+    state = transfer_state(lab.analyzer.state, lab.program, new.program)
     assert state.fired == list(range(len(new.program.rules)))

@@ -47,7 +47,7 @@ def log(text: bytes) -> bytes:
     return b"Dec 10 06:55:46 gate door[1]: " + text
 
 
-def test_the_steps_are_told_as_tools_know_them() -> None:
+def test_trace_steps_have_the_stock_debug_format() -> None:
     _, trace = watched(analyzer(), log(b"open by ana"))
     assert debug_lines(trace) == [
         "Trying rule: 1 - Root.",
@@ -64,14 +64,14 @@ def test_the_steps_are_told_as_tools_know_them() -> None:
     ]
 
 
-def test_refusals_name_what_was_asked_and_what_was_there() -> None:
+def test_a_mismatch_names_the_expected_and_the_actual_value() -> None:
     _, trace = watched(analyzer(), log(b"open by bob"))
     refusals = {each.rule.info.id: each.refusal for each in trace.rules if each.refusal}
     assert (refusals[101].option, refusals[101].text, refusals[101].line) == ("match", b"closed", 4)
     assert (refusals[102].option, refusals[102].text, refusals[102].value) == ("user", b"^ana$", b"bob")
 
 
-def test_a_composite_tells_how_far_it_is() -> None:
+def test_a_correlation_rule_reports_its_current_count() -> None:
     watcher = analyzer()
     counts = []
     for second in range(3):
@@ -80,7 +80,7 @@ def test_a_composite_tells_how_far_it_is() -> None:
     assert counts == [CounterState(seen=seen, needed=3, timeframe_s=60) for seen in (1, 2, 3)]
 
 
-def test_the_explanation_puts_the_answer_first() -> None:
+def test_the_explanation_starts_with_the_matching_rule() -> None:
     verdict, trace = watched(analyzer(), log(b"open by ana"))
     lines = explain_lines(verdict, trace)
     assert lines[0] == "Rule 102 (level 4) matches: Opened by ana.   r.xml:5"
@@ -90,7 +90,7 @@ def test_the_explanation_puts_the_answer_first() -> None:
     assert "  101 (level 5): <match> needs 'closed' in the log   r.xml:4" in lines
 
 
-def test_reasons_are_codes_with_their_values_too() -> None:
+def test_mismatch_reasons_are_also_given_as_codes_with_values() -> None:
     verdict, trace = watched(analyzer(), log(b"open by bob"))
     reasons = {each["id"]: each["reason"] for each in explain_values(verdict, trace)["refused"]}
     assert reasons[101] == {"code": "log", "wants": "closed", "has": None, "negated": False}

@@ -72,7 +72,7 @@ EQUAL = [
 
 
 @pytest.mark.parametrize(("rules", "expected"), EQUAL, ids=range(len(EQUAL)))
-def test_equal_events(rules: str, expected: str) -> None:
+def test_repeated_events_match_at_the_configured_frequency(rules: str, expected: str) -> None:
     wanted = spelled(expected)
     assert Lab(rules).ids(*["a"] * len(wanted)) == wanted
 
@@ -102,7 +102,7 @@ def test_a_rule_in_two_places_counts_twice_for_a_group_and_once_by_id() -> None:
     assert by_id.ids(*["a"] * 8) == spelled("100*3 101 100*3 101")
 
 
-def test_a_group_of_several_rules() -> None:
+def test_a_group_counts_events_of_several_rules() -> None:
     rules = (
         child(103, "<match>three</match><group>au,</group>")
         + child(104, "<match>four</match><group>au,</group>")
@@ -128,7 +128,7 @@ def test_a_counted_rule_that_is_missing_matches_nothing() -> None:
     assert lab.ids("a", "a", "a") == [100, 100, 100]
 
 
-def test_source_addresses() -> None:
+def test_events_are_counted_by_same_or_different_source_address() -> None:
     rules = counted(101, 'level="10" frequency="3"', "<same_srcip />")
 
     def logs(letters: str) -> list[str]:
@@ -169,14 +169,16 @@ LIKE = [
 
 
 @pytest.mark.parametrize(("inside", "before", "now", "expected"), LIKE, ids=range(len(LIKE)))
-def test_likeness(inside: str, before: str, now: str, expected: bool) -> None:
+def test_same_and_different_options_compare_with_the_earlier_event(
+    inside: str, before: str, now: str, expected: bool
+) -> None:
     assert Lab(counted(101, 'level="10" frequency="2"', inside)).ids(before, now) == [
         100,
         101 if expected else 100,
     ]
 
 
-def test_differences_are_with_the_current_event_only() -> None:
+def test_different_options_compare_only_with_the_current_event() -> None:
     lab = Lab(counted(101, 'level="10" frequency="3"', "<different_srcip />"))
     assert lab.ids('{"srcip":"A"}', '{"srcip":"A"}', '{"srcip":"B"}') == [100, 100, 101]
 
@@ -185,7 +187,7 @@ def xy(text: str) -> list[str]:
     return [f'{{"x":"{pair[0]}","y":"{pair[1]}"}}' for pair in text.split()]
 
 
-def test_several_fields() -> None:
+def test_same_and_different_options_compare_all_listed_fields() -> None:
     different = counted(
         101,
         'level="10" frequency="2"',
@@ -196,7 +198,7 @@ def test_several_fields() -> None:
     assert Lab(same).ids(*xy("XY bY bY bt")) == [100, 100, 101, 100]
 
 
-def test_timeframe() -> None:
+def test_only_events_inside_the_timeframe_are_counted() -> None:
     lab = Lab(counted(101, 'level="10" frequency="2" timeframe="10"'))
     found = []
     for pause in (0, 10, 11, 9):
@@ -205,7 +207,7 @@ def test_timeframe() -> None:
     assert found == [100, 101, 100, 101]
 
 
-def test_timeframe_without_one_is_the_default() -> None:
+def test_a_rule_without_a_timeframe_uses_the_default() -> None:
     for default, expected in ((360, 101), (60, 100)):
         lab = Lab(counted(101), thresholds=Thresholds(timeframe_s=default))
         lab.id("a")
@@ -214,7 +216,7 @@ def test_timeframe_without_one_is_the_default() -> None:
     assert Lab(counted(101, 'level="10" timeframe="123456"')).program.rules[-1].info.timeframe_s == 12345
 
 
-def test_agents_are_counted_apart() -> None:
+def test_agents_are_counted_separately() -> None:
     for inside, expected in (("", "100*4 101 101"), ("<global_frequency />", "100 100 101 100 100 101")):
         lab = Lab(counted(101, 'level="10" frequency="3"', inside), is_log_test=False)
         assert [lab.id("a", agent=agent) for agent in ("001", "002") * 3] == spelled(expected)
@@ -240,14 +242,16 @@ def test_a_rule_that_does_not_alert_is_counted() -> None:
     ("frequency", "events", "expected"),
     [(4, 4, (2, 1, 0)), (20, 20, tuple(range(18, 7, -1))), (4, 8, (6, 5, 4)), (2, 2, (0,)), (3, 3, (1, 0))],
 )
-def test_previous_logs(frequency: int, events: int, expected: tuple[int, ...]) -> None:
+def test_an_alert_lists_the_previous_logs_that_were_counted(
+    frequency: int, events: int, expected: tuple[int, ...]
+) -> None:
     lab = Lab(counted(101, f'level="10" frequency="{frequency}"'))
     verdicts = [lab.analyze(f"n{number}") for number in range(events)]
     assert [int(log.rpartition(b"n")[2]) for log in verdicts[-1].previous] == list(expected)
 
 
 @pytest.mark.parametrize(("frequency", "expected"), [(4, 2), (3, 1), (2, 0)])
-def test_expressions_over_earlier_logs(frequency: int, expected: int) -> None:
+def test_if_matched_regex_counts_matching_earlier_logs(frequency: int, expected: int) -> None:
     """One log less is shown than for rules counted by id; see docs/protocol/rules.md 5.4."""
     inside = "<if_sid>100</if_sid><if_matched_regex>^bad \\d+$</if_matched_regex>"
     lab = Lab(rule(101, inside, f'level="10" frequency="{frequency}"'))
@@ -257,13 +261,13 @@ def test_expressions_over_earlier_logs(frequency: int, expected: int) -> None:
     assert Lab(rule(101, inside, 'level="10" frequency="2"')).ids("good", "bad 1", "bad 2") == [100, 100, 101]
 
 
-def test_expressions_see_events_of_other_rules() -> None:
+def test_if_matched_regex_sees_events_of_other_rules() -> None:
     inside = "<if_sid>100</if_sid><if_matched_regex>^bad</if_matched_regex>"
     lab = Lab(rule(101, inside, 'level="10" frequency="2"'))
     assert [lab.id("bad", program="oth"), lab.id("x"), lab.id("y")] == [200, 101, 101]
 
 
-def test_a_failing_search_shows_nothing() -> None:
+def test_a_failed_correlation_leaves_no_previous_logs() -> None:
     """The logs that a failed composite rule collected are removed before the next rule."""
     rules = counted(101, 'level="10" frequency="9"') + child(102, "<match>last</match>", 'level="3"')
     lab = Lab(rules)
@@ -288,7 +292,7 @@ def test_a_window_stays_small_in_a_long_series(inside: str, addresses: int) -> N
     assert 0 < lab.analyzer.state.table.size < 20_000
 
 
-def test_an_expired_window_leaves_the_memory_without_a_cut() -> None:
+def test_an_expired_window_is_freed_without_an_eviction() -> None:
     lab = Lab(counted(101, 'level="10" frequency="9" timeframe="60"', "<same_srcip />"))
     for number in range(2_000):
         lab.wait(1)
@@ -305,7 +309,7 @@ OPTIONS = {
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_windows_give_the_verdicts_of_a_list_that_forgets_nothing(seed: int) -> None:
+def test_windows_give_the_same_verdicts_as_an_unbounded_history(seed: int) -> None:
     dice = random.Random(seed)
     rules = [
         (

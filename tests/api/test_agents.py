@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from garrison.api.agents.items import item, manager_row
+from garrison.api.agents.items import agent_object, manager_row
 from garrison.api.route_table import all_routes
 from garrison.core.errors import NodeUnavailable, Refused
 from tests.api.lab import AT, furnish
@@ -67,7 +67,9 @@ def failed(answer: Any) -> dict[int, list[str]]:
         ({"ip": "203.0.113.4"}, ["004"]),
     ],
 )
-def test_lists_of_agents(tmp_path: Path, query: dict[str, Any], wanted: list[str] | None) -> None:
+def test_agent_lists_are_filtered_sorted_and_paged(
+    tmp_path: Path, query: dict[str, Any], wanted: list[str] | None
+) -> None:
     async def work(node: ApiNode) -> None:
         if wanted is None:
             assert (await node.call("GET", "/agents", query, status=400))["error"] == 1403
@@ -94,7 +96,9 @@ def test_lists_of_agents(tmp_path: Path, query: dict[str, Any], wanted: list[str
         ({"search": "a;b"}, None),
     ],
 )
-def test_lists_that_cannot_be_made(tmp_path: Path, query: dict[str, Any], code: int | None) -> None:
+def test_an_invalid_list_request_gives_status_400_with_its_code(
+    tmp_path: Path, query: dict[str, Any], code: int | None
+) -> None:
     async def work(node: ApiNode) -> None:
         assert (await node.call("GET", "/agents", query, status=400)).get("error") == code
 
@@ -103,12 +107,12 @@ def test_lists_that_cannot_be_made(tmp_path: Path, query: dict[str, Any], code: 
 
 def test_the_manager_is_listed_with_its_host() -> None:
     uname = "Linux |m1 |6.1.0 |#1 SMP |x86_64 [Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7"
-    found = item(manager_row("m1", "node01", uname, AT))
+    found = agent_object(manager_row("m1", "node01", uname, AT))
     assert found["os"]["platform"] == "debian" and found["os"]["codename"] == "bookworm"
     assert (found["id"], found["dateAdd"][:4], found["os"]["arch"]) == ("000", "2026", "x86_64")
 
 
-def test_the_item(tmp_path: Path) -> None:
+def test_an_agent_item_has_groups_manager_os_and_dates(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         item = (await node.call("GET", "/agents", {"agents_list": "005,777"}))["data"]["affected_items"][0]
         assert item["group"] == ["default", "blue", "green"] and item["manager"] == "host-of-node01"
@@ -132,7 +136,7 @@ def test_the_item(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_counts(tmp_path: Path) -> None:
+def test_summaries_count_agents_by_status_group_and_os(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         status = (await node.call("GET", "/agents/summary/status"))["data"]
         assert status["connection"] == {
@@ -185,7 +189,7 @@ def test_twenty_thousand_agents_are_listed_quickly(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_adding(tmp_path: Path) -> None:
+def test_adding_an_agent_returns_its_key_and_forwards_force_options(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         node.cluster.answers["add_agent"] = {"id": "013", "key": "secret"}
         made = (await node.call("POST", "/agents", body={"name": "new-1", "ip": "192.0.2.7"}))["data"]
@@ -226,7 +230,7 @@ def test_adding(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_deleting(tmp_path: Path) -> None:
+def test_deleting_agents_applies_filters_and_reports_failed_ids(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         async def gone(**query: Any) -> Any:
             return await node.call("DELETE", "/agents", query)
@@ -249,7 +253,7 @@ def test_deleting(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_membership(tmp_path: Path) -> None:
+def test_group_assignment_changes_agents_and_reports_failed_ids(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         async def code(method: str, path: str, query: Any = "", status: int = 200) -> Any:
             found = await node.call(method, path, query, status=status)
@@ -292,7 +296,7 @@ def test_membership(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_orders(tmp_path: Path) -> None:
+def test_agent_commands_reach_active_agents_and_report_the_others(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         some = await node.call("PUT", "/agents/restart", {"agents_list": "000,001,009,777"}, body={})
         assert some["data"]["affected_items"] == ["001"] and failed(some) == {
@@ -335,7 +339,7 @@ def test_orders(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_an_order_to_many_is_one_command(tmp_path: Path) -> None:
+def test_restarting_many_agents_sends_one_command(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         done = await node.call("PUT", "/agents/restart")
         assert len(done["data"]["affected_items"]) == 8
@@ -350,13 +354,13 @@ def test_only_reading_calls_have_a_time_limit() -> None:
     """A command that is cut off would restart only some of the agents."""
     limits: Any = SimpleNamespace(values={}), SimpleNamespace(values={"wait_for_complete": True})
     for each in all_routes():
-        found = [each.limit_s(call, 10) for call in limits]
+        found = [each.timeout_s(call, 10) for call in limits]
         assert found == ([10, None] if each.method == "GET" and each.has_time_limit else [None, None]), (
             each.path
         )
 
 
-def test_active_response(tmp_path: Path) -> None:
+def test_an_active_response_reaches_active_agents_and_reports_the_others(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         async def put(body: Any, status: int = 200, **query: str) -> Any:
             return await node.call("PUT", "/active-response", query, body=body, status=status)
@@ -405,7 +409,7 @@ def test_active_response(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_keys(tmp_path: Path) -> None:
+def test_a_key_is_returned_except_for_unknown_agents_and_the_manager(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         item = (await node.call("GET", "/agents/002/key"))["data"]["affected_items"][0]
         assert base64.b64decode(item["key"]).split()[:3] == [b"002", b"host-2", b"198.51.100.2"]
@@ -415,7 +419,7 @@ def test_keys(tmp_path: Path) -> None:
     on_lab(tmp_path, work)
 
 
-def test_groups(tmp_path: Path) -> None:
+def test_groups_are_listed_with_member_counts_and_checksums(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         rows = (await node.call("GET", "/groups"))["data"]["affected_items"]
         assert [(row["name"], row["count"]) for row in rows] == [
@@ -474,7 +478,9 @@ def test_groups(tmp_path: Path) -> None:
         (b'<!DOCTYPE x [<!ENTITY e "e">]><agent_config>&e;</agent_config>', 400, 1113),
     ],
 )
-def test_configuration_of_a_group(tmp_path: Path, content: bytes, status: int, code: int) -> None:
+def test_a_group_configuration_is_stored_only_if_valid(
+    tmp_path: Path, content: bytes, status: int, code: int
+) -> None:
     async def work(node: ApiNode) -> None:
         path = "/groups/red/configuration"
         found = await node.call("PUT", path, body=content, content_type="application/xml", status=status)
@@ -489,7 +495,7 @@ def test_configuration_of_a_group(tmp_path: Path, content: bytes, status: int, c
     on_lab(tmp_path, work)
 
 
-def test_rights_on_agents(tmp_path: Path) -> None:
+def test_a_caller_sees_only_the_agents_that_its_rights_allow(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         def allow(action: str, *resources: str) -> dict[str, Any]:
             return {"actions": [action], "resources": list(resources), "effect": "allow"}

@@ -62,7 +62,7 @@ def test_the_nodes_answers_become_one_page(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_lines_that_had_no_room_are_asked_for(tmp_path: Path) -> None:
+def test_lines_omitted_from_a_full_response_are_requested_again(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
 
@@ -282,7 +282,7 @@ async def upcoming(node: ApiNode, stream: AsyncIterator[bytes], seconds: float) 
     return await coming
 
 
-def test_a_stream_has_the_alerts_that_are_wished_for(tmp_path: Path) -> None:
+def test_a_stream_delivers_only_alerts_that_match_its_filter(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             stream = await opened(node, {"level": 7, "text": "HELLO\n"})
@@ -315,7 +315,7 @@ def test_a_stream_ends_with_its_token_and_follows_changed_rights(tmp_path: Path)
     asyncio.run(work())
 
 
-def test_where_an_alert_comes_from_is_not_said_by_the_alert(tmp_path: Path) -> None:
+def test_the_node_of_an_alert_is_its_sender_not_a_field_of_the_alert(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             forged = b'{"id":"5.0","node":"node01","rule":{"level":3}}'

@@ -70,7 +70,7 @@ def test_a_check_of_a_file_needs_the_right_to_upload_it(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_the_log_test_says_why(tmp_path: Path) -> None:
+def test_the_log_test_explains_its_result(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             said: list[Any] = []
@@ -135,7 +135,7 @@ def test_a_trial_of_a_draft_needs_the_right_to_upload_it(tmp_path: Path) -> None
     asyncio.run(work())
 
 
-def test_a_password_is_shown_when_asked_for_and_then_noted(tmp_path: Path) -> None:
+def test_a_password_is_shown_only_on_request_and_is_audited(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["enrollment"] = lambda given: {
@@ -188,7 +188,7 @@ def test_an_agent_may_get_every_node_to_fall_back_on(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_agents_can_be_bound_to_this_cluster_where_all_nodes_show_it(tmp_path: Path) -> None:
+def test_agents_get_trusted_certificates_only_if_all_nodes_provide_them(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["enrollment"] = WITHOUT_PASSWORD
@@ -243,7 +243,7 @@ def test_a_key_needs_the_right_to_see_the_agent(tmp_path: Path, reveals: bool) -
     asyncio.run(work())
 
 
-def test_latest_agents(tmp_path: Path) -> None:
+def test_latest_agents_are_listed_with_state_and_filtered_by_rights(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             furnish(node)

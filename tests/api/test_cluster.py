@@ -100,7 +100,7 @@ def test_a_difference_needs_the_right_to_read_the_file(
     asyncio.run(work())
 
 
-def test_the_journal_by_pages_and_kinds(tmp_path: Path) -> None:
+def test_the_audit_log_is_paged_and_filtered_by_kind_and_text(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["journal"] = CHANGES
@@ -118,7 +118,7 @@ def test_the_journal_by_pages_and_kinds(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_versions_of_the_pushed_configuration(tmp_path: Path) -> None:
+def test_pushed_configuration_versions_are_listed_with_diffs(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             row = {"number": 2, "who": "root@m1", "at": 5.0, "message": "", "back_to": None, "nodes": []}
@@ -132,7 +132,7 @@ def test_versions_of_the_pushed_configuration(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_health_and_readiness(tmp_path: Path) -> None:
+def test_readiness_fails_with_a_reason_and_remote_probes_need_a_token(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.cluster.answers["readiness"] = {"reasons": []}

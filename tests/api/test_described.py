@@ -12,8 +12,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.api.http import formats
-from garrison.api.http.openapi import description
-from garrison.api.http.parameters import LOWERED, parsed_body, parsed_query
+from garrison.api.http.openapi import build_openapi_document
+from garrison.api.http.parameters import LOWERED, parse_body, parse_query_parameters
 from garrison.api.http.routes import JSON
 from garrison.api.route_table import all_routes
 from garrison.core.errors import Refused
@@ -21,7 +21,7 @@ from garrison.query.list_filter import parse
 from garrison.query.syntax import ARRAY_LIST, DATABASE_LIST
 
 ROUTES = all_routes()
-PATHS = description(ROUTES, "4.14.7")["paths"]
+PATHS = build_openapi_document(ROUTES, "4.14.7")["paths"]
 _ESCAPED = re.compile(r"\\(?:[\\^$.*+?()\[\]{}|/\-tnrfv]|x[0-9a-f]{2}|p\{(?:L|N)\})")
 
 
@@ -71,16 +71,18 @@ def parameters() -> list[Any]:
 
 
 @pytest.mark.parametrize(("declared", "schema"), parameters())
-def test_parameters(declared: Any, schema: dict[str, Any]) -> None:
+def test_every_described_parameter_value_is_accepted(declared: Any, schema: dict[str, Any]) -> None:
     @settings(max_examples=15, deadline=None)
     @given(values_of(schema))
     def check(value: Any) -> None:
-        parsed_query([declared], [(declared.name, told(schema, value))])
+        parse_query_parameters([declared], [(declared.name, told(schema, value))])
 
     check()
     if "default" in schema:
         text = told(schema, schema["default"])
-        assert parsed_query([declared], [(declared.name, text)]) == parsed_query([declared], [])
+        assert parse_query_parameters([declared], [(declared.name, text)]) == parse_query_parameters(
+            [declared], []
+        )
 
 
 @pytest.mark.parametrize(
@@ -91,27 +93,27 @@ def test_parameters(declared: Any, schema: dict[str, Any]) -> None:
         if each.body is not None and each.body.content_type == JSON and each.body.members
     ],
 )
-def test_bodies(route: Any) -> None:
+def test_every_described_body_is_accepted(route: Any) -> None:
     schema = PATHS[route.path][route.method.lower()]["requestBody"]["content"][JSON]["schema"]
 
     @settings(max_examples=15, deadline=None)
     @given(values_of(schema))
     def check(body: Any) -> None:
-        parsed_body(route.body.members, body)
+        parse_body(route.body.members, body)
 
     check()
 
 
 @settings(max_examples=40, deadline=None)
 @given(values_of(formats.QUERY_TOLD.schema()), st.booleans())
-def test_a_query_of_the_described_form_is_wrong_with_a_number_at_most(text: str, is_database: bool) -> None:
+def test_a_query_of_the_described_form_fails_only_with_a_known_code(text: str, is_database: bool) -> None:
     try:
         parse(text, DATABASE_LIST if is_database else ARRAY_LIST)
     except Refused as error:
         assert error.code in (1407, 1409)
 
 
-def test_expressions_are_those_of_the_standard() -> None:
+def test_described_patterns_use_only_standard_regex_syntax() -> None:
     """ECMA-262 with the flag `u` refuses unknown escapes and all Python extensions."""
     patterns = re.findall(r'"pattern": ("(?:[^"\\]|\\.)*")', json.dumps(PATHS))
     assert patterns
@@ -132,5 +134,5 @@ def test_expressions_are_those_of_the_standard() -> None:
         ("/metrics", ["text/plain"]),
     ],
 )
-def test_content_types(path: str, types: list[str]) -> None:
+def test_responses_declare_their_content_types(path: str, types: list[str]) -> None:
     assert list(PATHS[path]["get"]["responses"]["200"]["content"]) == types

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from opentelemetry.proto.collector.logs.v1 import logs_service_pb2 as service
 
-from garrison.api.alerts.otlp import decode_logs, encode_answer
+from garrison.api.alerts.otlp import decode_logs, encode_response
 from garrison.api.backend import ingest as ingest_answers_serve
 from garrison.api.http.errors import ApiError
 from garrison.api.rpc import IngestEvents
@@ -31,12 +31,12 @@ def test_a_text_is_the_event_and_no_name_can_pose_as_an_agent() -> None:
     body = request({"string_value": "one\n"}, {"string_value": "x" * 70_000}, host="[001] (a) any->\n")
     assert decode_logs(gzip.compress(body), as_json=False) == ([("otlp/_001___a__any-__/-", "one")], 1)
     assert (
-        service.ExportLogsServiceResponse.FromString(encode_answer(1)).partial_success.rejected_log_records
+        service.ExportLogsServiceResponse.FromString(encode_response(1)).partial_success.rejected_log_records
         == 1
     )
 
 
-def test_other_bodies_are_json() -> None:
+def test_non_text_bodies_become_json_events() -> None:
     values = [{"int_value": 0}, {"bytes_value": b"a\xff"}, {"double_value": float("nan")}, {}]
     body = request({"kvlist_value": {"values": [{"key": "k", "value": {"array_value": {"values": values}}}]}})
     ((_, text),), _ = decode_logs(body, as_json=False)

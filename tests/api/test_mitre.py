@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.alerts.attack import attack_table
-from garrison.api.mitre.views import CATALOG, FIELDS, attack_catalog
+from garrison.api.mitre.views import CATALOG, FIELDS, load_attack_catalog
 from tests.api.test_nodes import on_node
 from tests.support.api.node import ApiNode
 
@@ -29,9 +29,9 @@ def test_a_technique_leads_to_its_tactic_parent_and_software(tmp_path: Path) -> 
 
 
 def test_the_catalog_has_declared_fields_its_terms_and_only_techniques_that_alerts_know() -> None:
-    for name, items in attack_catalog().items():
+    for name, items in load_attack_catalog().items():
         assert {field for item in items for field in item} <= set(FIELDS[name].split())
-    assert {item["external_id"] for item in attack_catalog()["techniques"] if item["tactics"]} <= set(
+    assert {item["external_id"] for item in load_attack_catalog()["techniques"] if item["tactics"]} <= set(
         attack_table().techniques
     )
     assert "with the permission of The MITRE Corporation" in CATALOG.with_name("LICENSE.txt").read_text(

@@ -36,7 +36,7 @@ def failed(answer: Any) -> dict[int, list[str]]:
     return {each["error"]["code"]: each["id"] for each in answer["data"]["failed_items"]}
 
 
-def test_the_root(tmp_path: Path) -> None:
+def test_the_root_returns_title_version_and_hostname(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         for path in ("/", "//"):
             data = (await node.call("GET", path))["data"]
@@ -50,7 +50,7 @@ def test_the_root(tmp_path: Path) -> None:
     on_node(tmp_path, work)
 
 
-def test_one_node_of_many(tmp_path: Path) -> None:
+def test_a_request_reaches_the_named_node_or_reports_it_as_unknown(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         node.cluster.answers["status"] = {"items": [{"wazuh-db": "running"}], "total": 1}
         assert (await node.call("GET", "/manager/status"))["data"]["affected_items"] == [
@@ -90,7 +90,7 @@ def test_one_node_of_many(tmp_path: Path) -> None:
     on_node(tmp_path, work)
 
 
-def test_many_nodes(tmp_path: Path) -> None:
+def test_cluster_lists_contain_known_nodes_and_report_unknown_ones(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         rows = await node.call("GET", "/cluster/nodes", {"nodes_list": "node02,node99"})
         assert rows["error"] == 2 and failed(rows) == {1730: ["node99"]}
@@ -151,7 +151,7 @@ def test_a_restart_needs_the_right_to_see_the_node_too(tmp_path: Path) -> None:
     on_node(tmp_path, work)
 
 
-def test_without_a_cluster(tmp_path: Path) -> None:
+def test_cluster_operations_fail_with_3013_when_the_cluster_is_disabled(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         node.cluster.is_cluster = False
         for path in (
@@ -166,7 +166,7 @@ def test_without_a_cluster(tmp_path: Path) -> None:
     on_node(tmp_path, work)
 
 
-def test_uploads_of_configuration(tmp_path: Path) -> None:
+def test_a_configuration_upload_reaches_its_node_or_reports_the_failure(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         async def put(
             body: bytes, path: str = "/manager/configuration", kind: str = "application/octet-stream"
@@ -191,7 +191,7 @@ def test_uploads_of_configuration(tmp_path: Path) -> None:
     on_node(tmp_path, work)
 
 
-def test_commands_come_in_as_the_configuration_of_the_api_says(tmp_path: Path) -> None:
+def test_uploaded_commands_are_refused_unless_the_api_configuration_allows_them(tmp_path: Path) -> None:
     """For a node, for a group, by an upload and by an older version alike."""
     localfile = b"<localfile><log_format>%b</log_format><command>%b</command></localfile>"
     command, allowed = localfile % (b"COMMAND", b"id"), localfile % (b"command", b"df -P 2>&1")
@@ -239,7 +239,7 @@ def test_a_node_without_host_states_checks_the_right_and_lists_nothing(tmp_path:
     on_node(tmp_path, work)
 
 
-def test_health_of_a_worker() -> None:
+def test_worker_health_shows_active_agents_and_sync_times() -> None:
     report = {
         "name": "w",
         "type": "worker",
@@ -263,16 +263,16 @@ CONF = """<ossec_config><cluster><key>0123456789abcdef</key><node_name>n</node_n
 <ossec_config><cluster><port>1516</port></cluster></ossec_config>"""
 
 
-def test_configuration_as_objects_without_its_secrets() -> None:
+def test_the_configuration_is_returned_as_objects_with_masked_secrets() -> None:
     roots = decode_xml(CONF, "x").named("ossec_config")
-    found = xml_json.sections(roots)
+    found = xml_json.sections_to_json(roots)
     assert found["cluster"] == {"key": "*****", "node_name": "n", "port": "1516"}
     assert found["integration"][0]["api_key"] == "*****" and len(found["localfile"]) == 2
-    assert xml_json.sections(roots, shows_secrets=True)["cluster"]["key"] == "0123456789abcdef"
+    assert xml_json.sections_to_json(roots, shows_secrets=True)["cluster"]["key"] == "0123456789abcdef"
     more = r'<wodle name="osquery"><a>b</a></wodle><localfile><query>\<Query/></query></localfile>'
-    found = xml_json.sections([decode_xml(more, "x")])
+    found = xml_json.sections_to_json([decode_xml(more, "x")])
     assert found["osquery"]["a"] == "b" and found["localfile"] == [{"query": "<Query/>"}]
-    masked = xml_json.masked(CONF)
+    masked = xml_json.mask_secrets(CONF)
     assert (
         "0123456789abcdef" not in masked
         and "planted-secret" not in masked
@@ -280,7 +280,7 @@ def test_configuration_as_objects_without_its_secrets() -> None:
     )
 
 
-def test_log_lines(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_log_lines_are_parsed_joined_and_filtered(monkeypatch: pytest.MonkeyPatch) -> None:
     text = (
         "of a cut line\n2026/03/01 08:15:30 wazuh-remoted: INFO: one\n  more of it\n"
         "2026/03/01 08:15:31 wazuh-authd: ERROR: two\n2026/99/01 08:15:31 x: INFO: no date\n"
@@ -288,13 +288,13 @@ def test_log_lines(monkeypatch: pytest.MonkeyPatch) -> None:
     found = log_lines.read_lines(text)
     assert [each["tag"] for each in found] == ["wazuh-remoted", "wazuh-authd"]
     assert found[0]["description"] == "one\n  more of it" and found[0]["timestamp"].endswith("Z")
-    assert [each["description"][:3] for each in log_lines.filtered(found, None, "error")] == ["two"]
-    assert log_lines.summary(found)[0] == {
+    assert [each["description"][:3] for each in log_lines.filter_log_entries(found, None, "error")] == ["two"]
+    assert log_lines.count_by_tag_and_level(found)[0] == {
         "wazuh-authd": {"all": 1, "info": 0, "error": 1, "critical": 0, "warning": 0, "debug": 0}
     }
 
 
-def test_hours() -> None:
+def test_hourly_statistics_give_daily_and_weekly_totals_and_averages() -> None:
     hours = NodeHours()
     sunday = datetime(2026, 3, 1, 8, 30, tzinfo=UTC)
     hours.note(10, 2, sunday)

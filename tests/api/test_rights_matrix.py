@@ -292,7 +292,7 @@ def _may(rights: Rights, route: Route) -> bool:
 
 
 @pytest.mark.parametrize("kind", sorted({*VALUES, *(kind for kind, _ in FILES.values())}))
-def test_a_right_on_another_thing_of_the_kind_does_not_count(tmp_path: Path, kind: str) -> None:
+def test_a_right_on_another_resource_of_the_same_kind_does_not_count(tmp_path: Path, kind: str) -> None:
     """The caller may do everything with all resources, except that one kind is limited to another resource."""
     kinds = {each for _, found in rights_table.ACTIONS.values() for each in found}
     resources = [f"{each}:*" for each in kinds - {kind, "agent:group"}] + [f"{kind}:777"]

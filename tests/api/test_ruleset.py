@@ -72,7 +72,7 @@ def failed(answer: Any) -> dict[int, list[str]]:
     return {each["error"]["code"]: each["id"] for each in answer["data"]["failed_items"]}
 
 
-def test_a_rule(tmp_path: Path) -> None:
+def test_a_rule_is_returned_with_its_fields_and_file(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         item = (await node.call("GET", "/rules", {"rule_ids": "100010"}))["data"]["affected_items"][0]
         assert item == {
@@ -118,7 +118,9 @@ def test_a_rule(tmp_path: Path) -> None:
         ({"sort": "-level", "limit": "1"}, [100010]),
     ],
 )
-def test_lists_of_rules(tmp_path: Path, query: dict[str, str], wanted: list[int]) -> None:
+def test_rule_lists_are_filtered_by_the_query(
+    tmp_path: Path, query: dict[str, str], wanted: list[int]
+) -> None:
     async def work(node: ApiNode) -> None:
         answer = await node.call("GET", "/rules", query)
         assert [item["id"] for item in answer["data"]["affected_items"]] == wanted
@@ -126,7 +128,7 @@ def test_lists_of_rules(tmp_path: Path, query: dict[str, str], wanted: list[int]
     on_files(tmp_path, work)
 
 
-def test_groups_requirements_and_parents(tmp_path: Path) -> None:
+def test_rule_groups_and_list_files_are_listed_and_unknown_rule_ids_fail(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         async def items(path: str, query: Any = "") -> Any:
             return (await node.call("GET", path, query))["data"]["affected_items"]
@@ -191,7 +193,7 @@ def test_no_name_reaches_beyond_its_folder(tmp_path: Path, path: str) -> None:
     on_files(tmp_path, work)
 
 
-def test_uploads(tmp_path: Path) -> None:
+def test_an_upload_stores_a_new_file_and_replaces_one_only_with_overwrite(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         async def put(path: str, body: bytes = b"<group/>", status: int = 200, **query: Any) -> Any:
             return await node.call(
@@ -260,7 +262,7 @@ def test_an_upload_names_the_content_that_it_replaces(tmp_path: Path) -> None:
     on_files(tmp_path, work)
 
 
-def test_deletions(tmp_path: Path) -> None:
+def test_custom_files_are_deleted_and_shipped_or_missing_ones_are_refused(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         gone = await node.call("DELETE", "/rules/files/local_rules.xml")
         assert gone["data"]["affected_items"] == ["etc/rules/local_rules.xml"]
@@ -294,7 +296,7 @@ def test_overwriting_needs_the_right_to_delete(tmp_path: Path) -> None:
     on_files(tmp_path, work)
 
 
-def test_files_that_are_denied(tmp_path: Path) -> None:
+def test_denied_files_are_hidden_or_reported_as_failures(tmp_path: Path) -> None:
     """General lists leave denied items out. Named items are failures, and an error when all are denied."""
 
     async def work(node: ApiNode) -> None:
@@ -314,7 +316,7 @@ def test_files_that_are_denied(tmp_path: Path) -> None:
     on_files(tmp_path, work)
 
 
-def test_the_log_test(tmp_path: Path) -> None:
+def test_log_test_requests_are_forwarded_and_sessions_can_be_closed(tmp_path: Path) -> None:
     body = {"event": "x", "log_format": "syslog", "location": "a->b"}
 
     async def work(node: ApiNode) -> None:
@@ -346,12 +348,14 @@ def test_the_log_test(tmp_path: Path) -> None:
 @given(st.binary(max_size=300))
 def test_any_file_gives_items_or_none(content: bytes) -> None:
     file = RulesetFile("x.xml", "etc/rules", True, content)
-    for read in (ruleset_items.rules_of, ruleset_items.decoders_of):
+    for read in (ruleset_items.parse_rule_items, ruleset_items.parse_decoder_items):
         assert isinstance(read(file), list)
-    assert isinstance(ruleset_items.parsed(file), dict) and isinstance(ruleset_items.list_item(file), dict)
+    assert isinstance(ruleset_items.parse_to_json_object(file), dict) and isinstance(
+        ruleset_items.build_list_item(file), dict
+    )
 
 
-def test_links_are_shown_as_far_as_nodes_share_them(tmp_path: Path) -> None:
+def test_only_symlinks_that_nodes_share_are_listed(tmp_path: Path) -> None:
     folder = tmp_path / "etc/rules"
     (folder / "..data").mkdir(parents=True)
     (folder / "..data/site.xml").write_bytes(RULES)

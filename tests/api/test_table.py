@@ -14,7 +14,7 @@ import pytest
 
 from garrison.access import rights_table
 from garrison.api.http.codes import CODES, REMEDIATIONS
-from garrison.api.http.openapi import description, operation_id, statuses
+from garrison.api.http.openapi import build_openapi_document, list_statuses, operation_id
 from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import JSON, Route
 from garrison.api.route_table import all_routes
@@ -79,7 +79,7 @@ def test_the_table_is_that_of_the_specification() -> None:
 
 
 def test_the_description_matches_the_route_table() -> None:
-    document = json.loads(json.dumps(description(ROUTES, "4.14.7")))
+    document = json.loads(json.dumps(build_openapi_document(ROUTES, "4.14.7")))
     described = {(method.upper(), path) for path, found in document["paths"].items() for method in found}
     assert described == {(route.method, route.path) for route in ROUTES}
     names = [operation_id(route) for route in ROUTES]
@@ -91,11 +91,11 @@ def test_the_description_matches_the_route_table() -> None:
         for each in route.declared():
             assert declared[each.name]["required"] is each.required
         assert ("requestBody" in found) is (route.body is not None)
-        assert found["summary"] and set(map(str, statuses(route))) == set(found["responses"])
+        assert found["summary"] and set(map(str, list_statuses(route))) == set(found["responses"])
         assert all(action in rights_table.ACTIONS for action in found.get("x-rights", []))
 
 
-def test_every_right_is_asked_for_somewhere() -> None:
+def test_every_right_is_required_by_some_route() -> None:
     asked = {action for route in ROUTES for action in route.actions} | {
         "rules:delete",
         "decoders:delete",
@@ -169,7 +169,7 @@ def _needed_body(route: Route) -> bytes:
     ).encode()
 
 
-def test_every_operation_wants_a_token_and_its_right(tmp_path: Path) -> None:
+def test_every_operation_requires_a_token_and_its_right(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             furnish(node)
@@ -271,7 +271,7 @@ def _guess(parameter: Parameter, chance: random.Random) -> str:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_no_input_is_an_error_of_ours(tmp_path: Path, seed: int) -> None:
+def test_no_input_causes_an_internal_error(tmp_path: Path, seed: int) -> None:
     """Random parameters and bodies for every operation: never status 500, never another format, never executed input."""
     chance = random.Random(seed)
 

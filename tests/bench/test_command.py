@@ -118,14 +118,14 @@ pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
 
 
 @pytest.mark.long
-def test_connect(tmp_path: Path) -> None:
+def test_the_connect_scenario_connects_all_agents(tmp_path: Path) -> None:
     result = measured(tmp_path, "connect", "--start", "--agents", "40")
     assert value(result, "agents connected") == 40
     assert {"garrison node", "nats-server"} <= {each["name"] for each in result.processes}
 
 
 @pytest.mark.long
-def test_steady_with_events_and_two_processes(tmp_path: Path) -> None:
+def test_the_steady_scenario_measures_events_from_two_processes(tmp_path: Path) -> None:
     words = "steady --start --agents 80 --seconds 5 --keepalive 2 --rate 200 --processes 2".split()
     result = measured(tmp_path, *words)
     assert value(result, "steady: connections dropped") == 0
@@ -137,7 +137,7 @@ def test_steady_with_events_and_two_processes(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_throughput_and_a_comparison(tmp_path: Path) -> None:
+def test_the_throughput_scenario_measures_each_rate_without_loss(tmp_path: Path) -> None:
     words = "throughput --start --agents 20 --seconds 2 --rates 100,300 --marks 20".split()
     result = measured(tmp_path, *words)
     assert [step["wished/s"] for step in result.steps] == [100.0, 300.0]
@@ -147,7 +147,7 @@ def test_throughput_and_a_comparison(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_burst_of_enrollments(tmp_path: Path) -> None:
+def test_the_enrollment_burst_enrolls_all_agents(tmp_path: Path) -> None:
     words = "enroll --start --nodes 1 --agents 40 --clients 8 --burst 60".split()
     result = measured(tmp_path, *words)
     assert value(result, "enroll: enrolled") == 40
@@ -183,7 +183,7 @@ def test_a_stopped_benchmark_leaves_no_node_behind(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_inventory(tmp_path: Path) -> None:
+def test_the_inventory_scenario_measures_disk_use_without_resends(tmp_path: Path) -> None:
     result = measured(tmp_path, "inventory", "--start", "--agents", "2", "--seconds", "0.1")
     assert value(result, "managers: messages sent again after a new connection") == 0
     assert (
@@ -194,7 +194,7 @@ def test_inventory(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_lists(tmp_path: Path) -> None:
+def test_the_lists_scenario_lists_all_agents(tmp_path: Path) -> None:
     result = measured(tmp_path, "list", "--start", "--agents", "30", "--runs", "1")
     assert value(result, "cluster_control -a: lines") >= 30
     assert value(result, "agent_control -l: lines") >= 30
@@ -202,7 +202,7 @@ def test_lists(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_pages_of_the_console(tmp_path: Path) -> None:
+def test_the_console_scenario_measures_every_page(tmp_path: Path) -> None:
     words = "pages --start --agents 30 --connected 5 --past-alerts 100 --runs 1".split()
     path = tmp_path / "result.json"
     done = bench(*words, "--json", path)
@@ -214,7 +214,7 @@ def test_pages_of_the_console(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_manager_that_runs_is_measured_by_its_address_and_home(tmp_path: Path) -> None:
+def test_a_running_manager_is_measured_by_its_address_and_home(tmp_path: Path) -> None:
     lines = tmp_path / "lines.log"
     lines.write_text("Nov 25 22:00:00 h sshd[1]: Failed password for root from 203.0.113.9 port 22 ssh2\n")
     with cluster(tmp_path) as nodes:

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.bench.console_pages import PAGES, PageAnswer, fault_of, paths, topic_in
+from garrison.bench.console_pages import PAGES, PageAnswer, find_page_error, find_topic_entry, list_page_paths
 
 LINKS = '<a href="/nodes/">x</a> <a href="/nodes/a%20b">a b</a> <a href="/agents/selected"> <a href="/agents/007">'
 
 
 def test_topics_come_from_links() -> None:
-    assert topic_in("node", LINKS) == "a%20b"
-    assert topic_in("agent", LINKS) == "007"
-    assert topic_in("group", LINKS) is None
+    assert find_topic_entry("node", LINKS) == "a%20b"
+    assert find_topic_entry("agent", LINKS) == "007"
+    assert find_topic_entry("group", LINKS) is None
 
 
 def test_pages_without_a_topic_are_omitted() -> None:
-    whole = paths({"node": "n1", "group": "default", "agent": "001", "rule": "5710"}, 100_000)
+    whole = list_page_paths({"node": "n1", "group": "default", "agent": "001", "rule": "5710"}, 100_000)
     assert len(whole) == len(PAGES)
     assert not any("{" in path for path in whole)
     assert "/agents?offset=99950" in whole
     assert {"/nodes/n1", "/groups/default", "/agents/001", "/rules/5710"} <= set(whole)
-    bare = paths({}, 1)
+    bare = list_page_paths({}, 1)
     assert "/agents?offset=0" in bare
     assert len(bare) == len(PAGES) - 7
 
@@ -35,5 +35,5 @@ def test_pages_without_a_topic_are_omitted() -> None:
         (429, "Too many calls", "status 429"),
     ],
 )
-def test_faults(status: int, text: str, fault: str | None) -> None:
-    assert fault_of(PageAnswer(status, text, 0.1, len(text))) == fault
+def test_a_bad_page_response_is_reported_as_a_problem(status: int, text: str, fault: str | None) -> None:
+    assert find_page_error(PageAnswer(status, text, 0.1, len(text))) == fault

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.bench.histogram import Histogram, merged
+from garrison.bench.histogram import Histogram, merge_histograms
 
 durations = st.lists(st.floats(min_value=1e-5, max_value=1e4), min_size=1, max_size=200)
 
@@ -33,17 +33,17 @@ def test_merged_histograms_equal_a_common_one(one: list[float], other: list[floa
         for value in values:
             part.add(value)
             whole.add(value)
-    together = merged(Histogram.from_json(json.loads(json.dumps(part.to_json()))) for part in parts)
+    together = merge_histograms(Histogram.from_json(json.loads(json.dumps(part.to_json()))) for part in parts)
     assert together.percentile(0.5) == whole.percentile(0.5)
     assert together.mean == pytest.approx(whole.mean)
     assert together.maximum == whole.maximum
 
 
-def test_an_empty_histogram() -> None:
+def test_an_empty_histogram_reports_zeros() -> None:
     assert (len(Histogram()), Histogram().percentile(0.99), Histogram().mean) == (0, 0.0, 0.0)
 
 
-def test_a_clock_that_is_behind_counts_as_no_time() -> None:
+def test_a_negative_duration_counts_as_zero() -> None:
     times = Histogram()
     times.add(-1.0)
     assert times.percentile(0.5) <= 1e-6

@@ -30,13 +30,13 @@ def throughput() -> Result:
 
 
 @given(st.floats(min_value=1e-4, max_value=1e7))
-def test_ticks_are_few_and_reach_the_most(maximum: float) -> None:
+def test_ticks_are_few_and_reach_the_maximum(maximum: float) -> None:
     values = ticks(maximum)
     assert values[0] == 0 and values[-1] >= maximum
     assert 2 <= len(values) <= 12
 
 
-def test_nothing_to_draw_has_an_axis() -> None:
+def test_an_empty_plot_has_an_axis() -> None:
     assert ticks(0.0) == [0.0, 1.0]
     ElementTree.fromstring(svg(Chart(title="t", x="x", y="y", series=())))
 
@@ -47,14 +47,16 @@ def test_a_picture_is_well_formed_and_shows_every_point() -> None:
     assert len(tree.findall("{http://www.w3.org/2000/svg}circle")) == 2
 
 
-def test_runs_become_points_and_steps_lines_in_the_order_of_their_size() -> None:
+def test_runs_are_plotted_as_points_and_steps_as_lines_sorted_by_size() -> None:
     found = charts([("b", steady(5000, 0.5)), ("a", steady(1000, 0.1)), ("now", throughput())])
     assert found["agents-cpu.svg"].series[0].points == ((1000.0, 0.1), (5000.0, 0.5))
     assert found["agents-memory.svg"].series[0].points == ((1000.0, 10.0), (5000.0, 50.0))
     assert found["events-cpu.svg"].series == (Series("now", ((1000.0, 90.0), (2000.0, 100.0))),)
 
 
-def test_files_become_pictures(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_result_files_become_svg_plots_and_invalid_ones_are_refused(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (tmp_path / "now.json").write_text(throughput().to_json())
     assert main([str(tmp_path / "now.json"), "--folder", str(tmp_path / "plots")]) == 0
     assert sorted(path.name for path in (tmp_path / "plots").iterdir()) == [

@@ -8,7 +8,13 @@ from typing import Any
 
 import pytest
 
-from garrison.bench.options import BenchmarkOptions, check, is_setting, parse_place, parse_rates
+from garrison.bench.options import (
+    BenchmarkOptions,
+    is_internal_option,
+    parse_endpoint,
+    parse_rates,
+    validate_options,
+)
 from garrison.core.errors import Refused
 
 GOOD = BenchmarkOptions(scenario="steady", agents=10, seconds=1.0)
@@ -28,11 +34,11 @@ GOOD = BenchmarkOptions(scenario="steady", agents=10, seconds=1.0)
 )
 def test_refusals_name_the_option(changes: dict[str, Any], words: str) -> None:
     with pytest.raises(Refused, match=words):
-        check(dataclasses.replace(GOOD, **changes))
+        validate_options(dataclasses.replace(GOOD, **changes))
 
 
 def test_usual_options_are_accepted() -> None:
-    check(GOOD)
+    validate_options(GOOD)
 
 
 @pytest.mark.parametrize(
@@ -46,27 +52,27 @@ def test_usual_options_are_accepted() -> None:
         ("host.example", ("host.example", 1514)),
     ],
 )
-def test_places(text: str, place: tuple[str, int]) -> None:
-    assert parse_place(text, 1514) == place
+def test_an_address_is_parsed_into_host_and_port(text: str, place: tuple[str, int]) -> None:
+    assert parse_endpoint(text, 1514) == place
 
 
 @pytest.mark.parametrize("text", ["", ":99", "1.2.3.4:", "1.2.3.4:x", "1.2.3.4:70000", "[::1", "[::1]99"])
-def test_no_places(text: str) -> None:
+def test_invalid_addresses_are_refused(text: str) -> None:
     if text == "1.2.3.4:":
-        assert parse_place(text, 1514) == ("1.2.3.4", 1514)
+        assert parse_endpoint(text, 1514) == ("1.2.3.4", 1514)
         return
     with pytest.raises(ValueError, match=r".*"):
-        parse_place(text, 1514)
+        parse_endpoint(text, 1514)
 
 
-def test_rates() -> None:
+def test_rates_are_parsed_from_a_comma_separated_list() -> None:
     assert parse_rates("10,20.5") == (10.0, 20.5)
     for text in ("", "a", "10,,20", "10,-1", "nan"):
         with pytest.raises(ValueError, match=r".*"):
             parse_rates(text)
 
 
-def test_settings() -> None:
-    assert is_setting("garrison.admission_rate=500")
-    assert not is_setting("garrison.admission_rate=500\nother.x=1")
-    assert not is_setting("x")
+def test_a_setting_must_be_one_name_value_line() -> None:
+    assert is_internal_option("garrison.admission_rate=500")
+    assert not is_internal_option("garrison.admission_rate=500\nother.x=1")
+    assert not is_internal_option("x")

@@ -6,7 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.bench.plan import AGENTS_PER_SOURCE, RESERVED_FILES, LoadLimits, is_loopback, paced, spread
+from garrison.bench.plan import (
+    AGENTS_PER_SOURCE,
+    RESERVED_FILES,
+    LoadLimits,
+    count_due_events,
+    distribute_agents,
+    is_loopback,
+)
 from garrison.core.errors import Refused
 
 LIMITS = LoadLimits(files=20_000, ports=28_232, cores=2)
@@ -16,7 +23,7 @@ HERE = ["127.0.0.1"]
 @given(st.integers(1, 200_000), st.integers(0, 30))
 def test_every_agent_is_in_one_slice_and_no_limit_is_exceeded(agents: int, processes: int) -> None:
     try:
-        slices = spread(agents, LIMITS, HERE, processes=processes)
+        slices = distribute_agents(agents, LIMITS, HERE, processes=processes)
     except Refused:
         assert 0 < processes < -(-agents // (LIMITS.files - RESERVED_FILES))
         return
@@ -29,19 +36,19 @@ def test_every_agent_is_in_one_slice_and_no_limit_is_exceeded(agents: int, proce
     assert all(map(is_loopback, sources))
 
 
-def test_processes_follow_agents_and_rate() -> None:
-    assert len(spread(1000, LIMITS, HERE)) == 1
-    assert len(spread(15_000, LIMITS, HERE)) == 1
-    assert len(spread(100_000, LIMITS, HERE)) == 7
-    assert len(spread(1000, LIMITS, HERE, events_per_s=30_000)) == 2
-    assert len(spread(1, LIMITS, HERE, events_per_s=100_000)) == 1
+def test_the_process_count_follows_the_number_of_agents_and_the_rate() -> None:
+    assert len(distribute_agents(1000, LIMITS, HERE)) == 1
+    assert len(distribute_agents(15_000, LIMITS, HERE)) == 1
+    assert len(distribute_agents(100_000, LIMITS, HERE)) == 7
+    assert len(distribute_agents(1000, LIMITS, HERE, events_per_s=30_000)) == 2
+    assert len(distribute_agents(1, LIMITS, HERE, events_per_s=100_000)) == 1
 
 
 def test_connections_to_another_host_are_limited_by_ports() -> None:
-    (one,) = spread(10_000, LIMITS, ["192.0.2.1"])
+    (one,) = distribute_agents(10_000, LIMITS, ["192.0.2.1"])
     assert one.sources == ()
     with pytest.raises(Refused, match="ip_local_port_range"):
-        spread(30_000, LIMITS, ["192.0.2.1"])
+        distribute_agents(30_000, LIMITS, ["192.0.2.1"])
 
 
 @pytest.mark.parametrize(
@@ -57,7 +64,7 @@ def test_exceeded_limits_are_refused_by_name(
     agents: int, limits: LoadLimits, processes: int, words: str
 ) -> None:
     with pytest.raises(Refused, match=words):
-        spread(agents, limits, HERE, processes=processes)
+        distribute_agents(agents, limits, HERE, processes=processes)
 
 
 def test_a_name_is_not_loopback() -> None:
@@ -68,5 +75,5 @@ def test_a_name_is_not_loopback() -> None:
     ("target", "done", "behind", "due"),
     [(10.9, 4, 100, 6), (10.0, 10, 100, 0), (5.0, 10, 100, 0), (1000.0, 0, 50, 50)],
 )
-def test_due_events(target: float, done: int, behind: int, due: int) -> None:
-    assert paced(target, done, behind) == due
+def test_pacing_returns_the_number_of_due_events(target: float, done: int, behind: int, due: int) -> None:
+    assert count_due_events(target, done, behind) == due

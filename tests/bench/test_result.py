@@ -6,10 +6,10 @@ import json
 
 import pytest
 
-from garrison.bench.compare import comparison
+from garrison.bench.compare import format_comparison
 from garrison.bench.histogram import Histogram
 from garrison.bench.result import Result, ResultFigure, read_result
-from garrison.bench.table import grid, number, shown, text_of
+from garrison.bench.table import format_figure, format_number, format_result, format_table
 from garrison.core.errors import Refused
 
 
@@ -19,14 +19,14 @@ def sample() -> Result:
     result = Result(scenario="steady", wish={"agents": 10, "seconds": 5.0})
     result.note("connects", 120.0, "1/s", "more")
     result.note("idle", 0.0, "s", "less")
-    result.note_times("hello", times)
-    result.note_times("never", Histogram())
+    result.record_durations("hello", times)
+    result.record_durations("never", Histogram())
     result.steps = [{"wished/s": 1000.0, "lost": 0.0, "CPU us/event": 100.0}]
     result.processes = [{"name": "node", "pid": 7, "cpu_s": 1.5, "cores": 0.3, "pss_bytes": 50_000_000}]
     return result
 
 
-def test_a_result_survives_its_file() -> None:
+def test_a_result_round_trips_through_its_file() -> None:
     found = read_result(sample().to_json(), "x.json")
     assert found == sample()
     assert list(found.figures) == ["connects", "idle", "hello, median", "hello, 99 %", "hello, most"]
@@ -50,27 +50,27 @@ def test_other_files_are_refused_by_name(text: str) -> None:
      (7.0, "7"), (-0.25, "-0.250")],
 )  # fmt: skip
 def test_numbers_have_three_digits(value: float, text: str) -> None:
-    assert number(value) == text
+    assert format_number(value) == text
 
 
 def test_short_times_are_milliseconds() -> None:
-    assert shown(ResultFigure(0.0123, "s")) == "12.3 ms"
-    assert shown(ResultFigure(2.5, "s")) == "2.50 s"
-    assert shown(ResultFigure(3.0)) == "3"
+    assert format_figure(ResultFigure(0.0123, "s")) == "12.3 ms"
+    assert format_figure(ResultFigure(2.5, "s")) == "2.50 s"
+    assert format_figure(ResultFigure(3.0)) == "3"
 
 
 def test_rows_are_compared_by_their_subject() -> None:
     before, after = Result(scenario="pages"), Result(scenario="pages")
     before.steps = [{"page": "/", "ms": 10.0}, {"page": "/gone", "ms": 1.0}]
     after.steps = [{"page": "/", "ms": 5.0}, {"page": "/new", "ms": 1.0}]
-    assert comparison(before, after).splitlines()[-1].split() == ["/:", "ms", "10", "5", "0.50"]
-    assert text_of(after).splitlines()[-1].split() == ["/new", "1"]
+    assert format_comparison(before, after).splitlines()[-1].split() == ["/:", "ms", "10", "5", "0.50"]
+    assert format_result(after).splitlines()[-1].split() == ["/new", "1"]
 
 
-def test_the_text_of_a_result() -> None:
+def test_a_result_is_formatted_as_a_text_table() -> None:
     result = sample()
     result.problems.append("1 connection was dropped")
-    assert text_of(result) == (
+    assert format_result(result) == (
         "steady\n\n"
         "connects       120 1/s\n"
         "idle               0 s\n"
@@ -83,7 +83,7 @@ def test_the_text_of_a_result() -> None:
         "node       7   1.50  0.300      50\n\n"
         "PROBLEM: 1 connection was dropped"
     )
-    assert grid([]) == []
+    assert format_table([]) == []
 
 
 def test_a_comparison_shows_ratios_and_improvements() -> None:
@@ -94,7 +94,7 @@ def test_a_comparison_shows_ratios_and_improvements() -> None:
     after.note("new", 1.0)
     after.steps[0]["CPU us/event"] = 50.0
     after.wish["agents"] = 20
-    lines = comparison(before, after).splitlines()
+    lines = format_comparison(before, after).splitlines()
     assert lines[1].split() == ["connects", "120", "1/s", "240", "1/s", "2.00", "better"]
     assert lines[2].split() == ["idle", "0", "s", "0", "s", "-"]
     assert lines[3].split()[-2:] == ["2.01", "worse"]
@@ -106,4 +106,4 @@ def test_a_comparison_shows_ratios_and_improvements() -> None:
 def test_a_comparison_with_another_scenario_is_marked() -> None:
     other = sample()
     other.scenario = "connect"
-    assert comparison(other, sample()).startswith("(the earlier run was of another scenario: connect)")
+    assert format_comparison(other, sample()).startswith("(the earlier run was of another scenario: connect)")

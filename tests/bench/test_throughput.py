@@ -12,8 +12,8 @@ from garrison.bench.options import BenchmarkOptions
 from garrison.bench.plan import LoadLimits
 from garrison.bench.result import read_result
 from garrison.bench.run import BenchmarkRun
-from garrison.bench.scenarios.throughput import RateStep, note
-from garrison.bench.table import text_of
+from garrison.bench.scenarios.throughput import RateStep, record_results
+from garrison.bench.table import format_result
 from garrison.bench.tools_client import STATE, events_received
 
 
@@ -33,7 +33,7 @@ def run(tmp_path: Path) -> BenchmarkRun:
     )
 
 
-def test_a_step_is_held_when_all_was_sent_and_came_soon() -> None:
+def test_a_rate_is_sustained_if_all_events_were_sent_and_drained_quickly() -> None:
     assert step(1000).is_held
     assert not step(1000, sent=900.0).is_held
     assert not step(1000, drained_s=5.0).is_held
@@ -51,9 +51,9 @@ def test_loss_is_unknown_without_a_count_that_fits_the_marks(
     tmp_path: Path, received: int | None, marks_found: int
 ) -> None:
     made, uncounted = run(tmp_path), step(2000, events=10_000, received=received, marks_found=marks_found)
-    note(made, [step(1000), uncounted])
+    record_results(made, [step(1000), uncounted])
     assert uncounted.row()["lost"] == "unknown"
-    assert re.search(r"events lost +unknown", text_of(read_result(made.result.to_json(), "x")))
+    assert re.search(r"events lost +unknown", format_result(read_result(made.result.to_json(), "x")))
     assert any("at least 3 events" in problem for problem in made.result.problems) is (marks_found < 100)
 
 
@@ -66,9 +66,11 @@ def test_events_that_a_stock_manager_dropped_do_not_count(
     assert asyncio.run(events_received(tmp_path)) == accepted
 
 
-def test_the_highest_held_rate_gives_the_figures(tmp_path: Path) -> None:
+def test_the_highest_sustained_rate_gives_the_metrics(tmp_path: Path) -> None:
     made = run(tmp_path)
-    note(made, [step(1000), step(2000, p99_s=0.07), step(2400), step(4000, sent=3000.0, drained_s=9.0)])
+    record_results(
+        made, [step(1000), step(2000, p99_s=0.07), step(2400), step(4000, sent=3000.0, drained_s=9.0)]
+    )
     figures = {name: figure.value for name, figure in made.result.figures.items()}
     assert figures["throughput: highest rate held"] == 2400
     assert figures["throughput: events per CPU second"] == 10_000
@@ -77,9 +79,9 @@ def test_the_highest_held_rate_gives_the_figures(tmp_path: Path) -> None:
     assert made.result.problems == []
 
 
-def test_a_manager_that_holds_nothing_or_loses_is_a_problem(tmp_path: Path) -> None:
+def test_no_sustained_rate_and_lost_events_are_reported_as_problems(tmp_path: Path) -> None:
     made = run(tmp_path)
-    note(made, [step(1000, drained_s=9.0, received=9000)])
+    record_results(made, [step(1000, drained_s=9.0, received=9000)])
     assert made.result.problems == [
         "not even 1,000 events/s were held",
         "1000 events were sent and are not known to have been analyzed",

@@ -10,18 +10,25 @@ from pathlib import Path
 
 import pytest
 
-from garrison.bench.usage import UsageReading, children_of, cpu_seconds, memory_bytes, short_name, used
-from garrison.bench.usage_reader import processes_of_home, read_usage
+from garrison.bench.usage import (
+    UsageReading,
+    compute_usage,
+    cpu_seconds,
+    find_process_tree,
+    format_process_name,
+    memory_bytes,
+)
+from garrison.bench.usage_reader import find_pids_of_home, read_usage
 
 
 def reading(pid: int, cpu_s: float, name: str = "node") -> UsageReading:
     return UsageReading(pid=pid, name=name, cpu_s=cpu_s, pss_bytes=1000)
 
 
-def test_use_is_the_difference_and_newcomers_count_whole() -> None:
+def test_usage_is_the_difference_of_readings_and_new_processes_count_fully() -> None:
     before = {1: reading(1, 5.0), 2: reading(2, 1.0), 4: reading(4, 9.0, "old")}
     after = {1: reading(1, 7.5), 3: reading(3, 0.5), 4: reading(4, 1.0, "new")}
-    uses = used(before, after)
+    uses = compute_usage(before, after)
     assert [(use.pid, use.cpu_s) for use in uses] == [(1, 2.5), (3, 0.5), (4, 1.0)]
     assert cpu_seconds(uses) == 4.0
     assert memory_bytes(after) == 3000
@@ -30,11 +37,14 @@ def test_use_is_the_difference_and_newcomers_count_whole() -> None:
 def test_ended_children_count_from_the_first_reading_on() -> None:
     before = {1: replace(reading(1, 5.0), ended_cpu_s=2.0), 2: reading(2, 1.0, "sealer")}
     after = {1: replace(reading(1, 6.0), ended_cpu_s=7.0)}
-    assert [(use.name, use.cpu_s) for use in used(before, after)] == [("node", 1.0), ("ended processes", 4.0)]
+    assert [(use.name, use.cpu_s) for use in compute_usage(before, after)] == [
+        ("node", 1.0),
+        ("ended processes", 4.0),
+    ]
 
 
 def test_all_descendants_are_included() -> None:
-    assert children_of({1}, {2: 1, 3: 2, 4: 9, 5: 3}) == {1, 2, 3, 5}
+    assert find_process_tree({1}, {2: 1, 3: 2, 4: 9, 5: 3}) == {1, 2, 3, 5}
 
 
 @pytest.mark.parametrize(
@@ -49,8 +59,8 @@ def test_all_descendants_are_included() -> None:
         ([], "?"),
     ],
 )
-def test_names_of_processes(words: list[str], name: str) -> None:
-    assert short_name(words) == name
+def test_a_command_line_gives_a_short_process_name(words: list[str], name: str) -> None:
+    assert format_process_name(words) == name
 
 
 def test_a_real_process_with_its_child_is_read(tmp_path: Path) -> None:
@@ -65,7 +75,7 @@ def test_a_real_process_with_its_child_is_read(tmp_path: Path) -> None:
         (tmp_path / "var/run/garrison-node.pid").write_text(f"{parent.pid}\n")
         (tmp_path / "var/run/old.pid").write_text("999999999\n")
         (tmp_path / "var/run/bad.pid").write_text("words\n")
-        assert processes_of_home(tmp_path) == {parent.pid}
+        assert find_pids_of_home(tmp_path) == {parent.pid}
     finally:
         parent.communicate(b"\n", timeout=60)
     assert read_usage([parent.pid]) == {}

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.demo.sample import ssh_lines
+from garrison.demo.sample import generate_ssh_lines
 
 ROOT = Path(__file__).resolve().parents[2]
 HAS_COMPILER = any(map(shutil.which, ("cc", "gcc", "clang")))
@@ -41,7 +41,7 @@ print(json.dumps([build_form(), [(v.rule.id, v.description.decode(), v.fired_tim
 @pytest.mark.skipif(
     not (HAS_COMPILER and HAS_HEADERS), reason="there is no C compiler, or no headers of Python"
 )
-def test_the_compiled_wheel_judges_as_the_sources_do(tmp_path: Path) -> None:
+def test_the_compiled_wheel_gives_the_same_verdicts_as_the_sources(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(tmp_path)]
     subprocess.run(command, cwd=ROOT, env=os.environ | {"GARRISON_COMPILE": "quick"}, check=True, timeout=800)
     (wheel,) = tmp_path.glob("*.whl")
@@ -58,7 +58,7 @@ def _judge(package: Path) -> tuple[str, list[object]]:
     environment = os.environ | {"PYTHONPATH": str(package)}
     done = subprocess.run(
         [sys.executable, "-c", JUDGE],
-        input=json.dumps(list(ssh_lines())),
+        input=json.dumps(list(generate_ssh_lines())),
         env=environment,
         capture_output=True,
         check=True,

@@ -22,11 +22,11 @@ def test_an_event_costs_no_more_than_recorded() -> None:
     assert ratio <= limit, f"{smoke.kind()}: {ratio:.2f}, recorded {before}"
 
 
-def test_what_is_recorded_is_of_both_forms() -> None:
+def test_the_baseline_covers_the_plain_and_the_compiled_build() -> None:
     assert {name.split()[1] for name in json.loads(smoke.RECORD.read_text())} == {"plain", "compiled"}
 
 
-def test_more_work_is_noticed() -> None:
+def test_the_fixed_workload_grows_with_its_size() -> None:
     """The fixed work is what it is measured against: half of it doubles the ratio."""
     assert smoke.fixed_work(10) > smoke.fixed_work(5) > 0
     assert len(smoke.stream()) > 300

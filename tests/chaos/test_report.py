@@ -33,7 +33,7 @@ def test_the_longest_gap_counts_from_the_beginning_to_the_end() -> None:
     assert report.longest_gap([], 10.0, 16.0) == 6.0
 
 
-def test_two_masters_are_found_and_a_change_is_none() -> None:
+def test_two_masters_are_detected_but_a_handover_is_not_reported() -> None:
     change = [(0.0, 0.1, "m1"), (0.5, 0.6, "m1"), (6.0, 6.1, "m2"), (12.0, 12.1, "m1")]
     assert report.two_masters(change) == []
     both = [(0.0, 0.1, "m1"), (0.3, 0.4, "m2"), (0.5, 0.6, "m1")]
@@ -42,7 +42,7 @@ def test_two_masters_are_found_and_a_change_is_none() -> None:
     assert report.two_masters(overlapping) == []
 
 
-def test_what_was_acknowledged_is_on_every_node() -> None:
+def test_an_acknowledged_change_missing_on_a_node_is_reported() -> None:
     enrolled = [{"id": "001", "name": "e0", "key": "k"}, {"id": "001", "name": "e1", "key": "k"}]
     told = report.lost_acknowledgements(
         enrolled[:1],
@@ -60,7 +60,7 @@ def test_what_was_acknowledged_is_on_every_node() -> None:
     assert "was given to" in report.lost_acknowledgements(enrolled, [], [], {}, {}, {})[0]
 
 
-def test_the_table_has_a_row_for_each_fault_that_was_done() -> None:
+def test_the_table_has_a_row_for_each_injected_fault() -> None:
     courses = [FaultRecord("kill", began=10.0, ended=20.0, well=22.0), FaultRecord("skew", skipped="no way")]
     table = report.rows(
         courses, [(9.0, 9.5, "m1"), (15.0, 15.5, "m2")], [12.0], [], {"a": [11.0]}, report.Lines(),

@@ -23,7 +23,7 @@ async def run(home: Path, *words: str) -> tuple[int, list[str]]:
     return process.returncode or 0, [match[1] if (match := form.fullmatch(line)) else line for line in lines]
 
 
-def test_the_lines_of_a_success_and_of_a_refusal(tmp_path: Path) -> None:
+def test_success_and_refusal_print_the_stock_log_lines(tmp_path: Path) -> None:
     async def play() -> None:
         config = auth(use_password=True)
         (tmp_path / "m/etc").mkdir(parents=True)

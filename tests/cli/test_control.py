@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from garrison.agent.requests import AgentState, state_file
+from garrison.agent.requests import AgentState, format_state_file
 from garrison.cli import control
-from garrison.cli.control import ALONE_AFTER_S, NODE_PARTS, Service, missing_members_text, reload
+from garrison.cli.control import ALONE_AFTER_S, NODE_PARTS, Service, missing_members_text, reload_service
 from garrison.cluster.rpc.nodes import ReloadOutcome
 
 FAULT = "etc/rules/local_rules.xml:3: error: rule 100001: unknown element <mach>; did you mean <match>?"
@@ -32,7 +32,7 @@ FAULT = "etc/rules/local_rules.xml:3: error: rule 100001: unknown element <mach>
         ),
     ],
 )
-def test_reload(
+def test_reload_prints_its_result_and_returns_its_status(
     outcome: dict[str, Any],
     status: int,
     said: str,
@@ -41,9 +41,11 @@ def test_reload(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     monkeypatch.setattr(control, "running_pid", lambda service: os.getpid())
-    monkeypatch.setattr(control, "ask", lambda home, question, timeout_s: ReloadOutcome(**outcome))
+    monkeypatch.setattr(
+        control, "call_control_socket", lambda home, question, timeout_s: ReloadOutcome(**outcome)
+    )
     service = Service(home=tmp_path, kind="node", parts=NODE_PARTS)
-    assert reload(service, as_json=False) == status
+    assert reload_service(service, as_json=False) == status
     assert capsys.readouterr().out == said
 
 
@@ -104,7 +106,7 @@ def test_an_agent_without_logs_is_reported(
             buffer_enabled=True,
             log_sources=count,
         )
-        (tmp_path / control.AGENT_STATE).write_bytes(state_file(state))
+        (tmp_path / control.AGENT_STATE).write_bytes(format_state_file(state))
         assert control.status(service, as_json=False) == 0
         assert ("reads no log file" in capsys.readouterr().out) is is_told
 

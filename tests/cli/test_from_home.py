@@ -80,7 +80,7 @@ def test_an_import_names_closed_ports_and_an_unreadable_configuration(
     assert "not imported: all settings" in capsys.readouterr().err
 
 
-def test_every_file_and_option_that_stays_behind_is_named(
+def test_every_file_and_option_that_is_not_imported_is_named(
     tmp_path: Path, former: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for path in ("etc/rootCA.pem", "etc/local_internal_options.conf", "queue/db/001.db", "scripts/a/b.sh"):

@@ -21,7 +21,7 @@ PAGE = Path(__file__).parents[2] / "docs/hosts.md"
 
 
 @played
-async def test_the_commands_of_the_documentation(
+async def test_the_documented_commands_print_the_documented_output(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     async def run(words: str, status: int = 0) -> str:

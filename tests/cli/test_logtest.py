@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.cli.ruleset.logtest_phases import phases_text
+from garrison.cli.ruleset.logtest_phases import format_phases
 from garrison.ruleset import FOLDER
 
 LOG = "Dec 10 06:55:46 gate sshd[24200]: Failed password for root from 203.0.113.9 port 4001 ssh2"
@@ -26,14 +26,14 @@ def run(*options: str, lines: str = "", cwd: Path | None = None) -> subprocess.C
 
 
 def test_control_characters_of_a_log_are_escaped() -> None:
-    text = phases_text(
+    text = format_phases(
         {"full_log": "a\x1b[2J\u202e", "data": {"m": "two\r\n\tlines\udcff"}, "decoder": {"name": "x"}},
         alert=False,
     )
     assert "full event: 'a\\x1b[2J\\u202e'" in text and "m: 'two\n\tlines\ufffd'" in text
 
 
-def test_three_phases_on_standard_error() -> None:
+def test_the_three_phases_are_printed_to_standard_error() -> None:
     done = run("--ruleset", str(FOLDER), lines=f"{LOG}\n\nnothing\n")
     assert done.returncode == 0 and done.stdout == "\n\n\n"
     assert done.stderr.startswith(
@@ -48,7 +48,7 @@ def test_three_phases_on_standard_error() -> None:
     assert done.stderr.endswith("\n**Phase 2: Completed decoding.\n\tNo decoder matched.\n")
 
 
-def test_explanation_of_the_rules_that_did_not_match() -> None:
+def test_debug_output_explains_rules_that_did_not_match() -> None:
     done = run("--ruleset", str(FOLDER), "-v", "--explain", lines=f"{LOG}\n")
     assert "\n**Rule debugging:\n\tTrying rule: 1 - " in done.stderr
     assert "\n\t\t*Rule 200104 matched\n" in done.stderr
@@ -64,7 +64,7 @@ def test_explanation_of_the_rules_that_did_not_match() -> None:
         ("200104:5", 1, "Unit test configuration wrong syntax: 200104:5"),
     ],
 )  # fmt: skip
-def test_the_exit_status_of_a_unit_test(wanted: str, status: int, text: str) -> None:
+def test_the_unit_test_option_sets_the_exit_status(wanted: str, status: int, text: str) -> None:
     done = run("--ruleset", str(FOLDER), "-U", wanted, lines=f"{LOG}\n")
     assert done.returncode == status and text in done.stderr
 
@@ -78,7 +78,7 @@ def test_quiet_prints_nothing() -> None:
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 
 
-def test_lines_of_json_in_and_out() -> None:
+def test_json_line_requests_get_json_line_responses() -> None:
     questions = [
         {"id": 1, "log": [LOG, LOG], "location": "stdin"},
         {"id": "x", "log": "nothing"},
@@ -98,7 +98,7 @@ def test_lines_of_json_in_and_out() -> None:
     )
 
 
-def test_explanations_in_lines_of_json() -> None:
+def test_json_line_responses_can_include_explanations() -> None:
     lines = json.dumps({"id": 1, "log": LOG})
     done = run("--ruleset", str(FOLDER), "--jsonl", "--explain", lines=lines)
     assert json.loads(done.stdout)["answers"][0]["explain"][0].startswith("Rule 200104 (level 5) matches")
@@ -137,12 +137,12 @@ def test_technique_names_appear_only_in_the_text_output() -> None:
     assert '"id":"200104"' in done.stdout and "mitre" not in done.stdout
 
 
-def test_version() -> None:
+def test_the_version_option_prints_the_wazuh_and_garrison_versions() -> None:
     done = run("-V")
     assert done.returncode == 0 and done.stdout.startswith("Wazuh v4.14.7 - Garrison v")
 
 
-def test_input_from_a_terminal_until_control_d() -> None:
+def test_terminal_input_is_read_until_control_d() -> None:
     """Uses a pseudo-terminal; control-D ends the input."""
     ours, theirs = pty.openpty()
     try:

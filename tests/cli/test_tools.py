@@ -209,7 +209,7 @@ def test_agent_control_shows_one_agent(tmp_path: Path, capsys: Printed) -> None:
          "\nWazuh agent_control: Running active response 'x600' on: 001\n"),
     ],
 )  # fmt: skip
-def test_commands_to_agents(
+def test_agent_commands_print_their_result_and_return_a_status(
     words: list[str], outcome: Any, status: int, told: str, tmp_path: Path, capsys: Printed
 ) -> None:
     answers = {"role": MASTER, **dict.fromkeys(("restart_agent", "scan_agent", "respond"), outcome)}
@@ -224,7 +224,7 @@ def test_responses_are_listed(tmp_path: Path, capsys: Printed) -> None:
     assert capsys.readouterr().out.endswith("   No active response available.\n")
 
 
-def test_manage_agents(tmp_path: Path, capsys: Printed) -> None:
+def test_manage_agents_adds_an_agent_with_the_stock_output(tmp_path: Path, capsys: Printed) -> None:
     answers: dict[str, Any] = {
         "role": MASTER, "agents": AGENTS[:2], "add_agent": {"id": "004", "key": "k"}, "remove_agent": {"id": "001"},
         "agent_line": {"line": "001 agent-a any 1111"},
@@ -258,7 +258,7 @@ def test_manage_agents(tmp_path: Path, capsys: Printed) -> None:
     assert "** Syntax error at file" in capsys.readouterr().out
 
 
-def test_manage_agents_refusals(tmp_path: Path, capsys: Printed) -> None:
+def test_manage_agents_refuses_worker_nodes_and_duplicate_agents(tmp_path: Path, capsys: Printed) -> None:
     assert run(manage_agents, tmp_path, {"role": WORKER}, "-l")[0] == 1
     assert "manage_agents is not available in worker nodes" in capsys.readouterr().err
     duplicate = {"role": MASTER, "add_agent": Refused("Duplicate agent name: x", 9008), "agents": AGENTS}
@@ -311,12 +311,14 @@ GROUP_ANSWERS: dict[str, Any] = {
         (["-s"], 1, "Invalid options: Missing agent ID.\nTry '--help' for more information.\n\n"),
     ],
 )  # fmt: skip
-def test_agent_groups(words: list[str], status: int, told: str, tmp_path: Path, capsys: Printed) -> None:
+def test_agent_groups_prints_the_stock_output_and_status(
+    words: list[str], status: int, told: str, tmp_path: Path, capsys: Printed
+) -> None:
     assert run(agent_groups, tmp_path, GROUP_ANSWERS, *words)[0] == status
     assert capsys.readouterr().out == told
 
 
-def test_agent_groups_asks_and_its_errors_return_a_status(
+def test_agent_groups_asks_for_confirmation_and_errors_return_a_status(
     tmp_path: Path, capsys: Printed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     questions: list[str] = []

@@ -92,7 +92,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
         )
 
 
-def test_wazuh_api_client(lab: Lab) -> None:
+def test_wazuh_api_client_can_manage_agents_and_groups(lab: Lab) -> None:
     python = client_python("wazuh-api-client==0.1.1b0")
     found = lab.run(python, "async_client.py")
     assert {found["added"], found["quick"], lab.agent, "000"} - set(found["listed"]) <= {
@@ -106,7 +106,7 @@ def test_wazuh_api_client(lab: Lab) -> None:
     assert found["status"]["total"] >= 3 and found["syscheck"] == 0
 
 
-def test_wazuh_api_kit(lab: Lab) -> None:
+def test_wazuh_api_kit_can_manage_agents_and_read_status(lab: Lab) -> None:
     python = client_python("wazuh-api-kit==1.1.0", minimum=(3, 12))
     found = lab.run(python, "sync_client.py")
     assert found["version"] == "4.14.7" and {found["added"], lab.agent, "000"} <= set(found["listed"])
@@ -114,7 +114,7 @@ def test_wazuh_api_kit(lab: Lab) -> None:
     assert "'is_apid_running': True" in found["status"] and "'notify_time': 5" in found["client"]
 
 
-def test_wazuhtester(lab: Lab) -> None:
+def test_wazuhtester_can_test_an_uploaded_rule(lab: Lab) -> None:
     """The published tester uses the log test's socket and sees a rule that was uploaded through the API."""
     rule = (
         b'<group name="lab,"><rule id="100700" level="6"><if_sid>200103</if_sid><match>labuser</match>'

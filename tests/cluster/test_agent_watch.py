@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from garrison.cluster.status.agent_watch import TAKEOVER_S, AgentWatch
-from garrison.cluster.status.lost_agents import stranded_by
+from garrison.cluster.status.lost_agents import find_stranded_agents
 from garrison.config.model import GlobalConfig
 from garrison.core.tasks import Stop, start
 from garrison.registry.model import Agent
@@ -72,7 +72,7 @@ async def passes(clock: FakeClock, seconds: float) -> None:
 
 
 @played
-async def test_an_agent_dies_and_then_its_node_restarts() -> None:
+async def test_a_dead_agent_raises_its_alert_even_if_its_node_restarts() -> None:
     clock, down_addresses = FakeClock(), list[str]()
     hub = Hub(clock)
     a, b = (Node(hub, name, clock, down_addresses) for name in "ab")
@@ -161,7 +161,7 @@ async def test_an_agent_that_was_sent_away_raises_one_alert_unless_it_reaches_a_
         b.status_table.record_shutdown("002", "s2")
         await passes(clock, SILENT_S - 10)
         assert b.status().state == "disconnected" and alerts == []
-        stranded = stranded_by(["a", "b"], b.status_table.all(), lambda identity: WEB)
+        stranded = find_stranded_agents(["a", "b"], b.status_table.all(), lambda identity: WEB)
         assert {node: agents.named for node, agents in stranded.items()} == {"a": ("001 (web)",), "b": ()}
         await passes(clock, 20)
         assert alerts == ["ossec: Agent disconnected: 'web-any'."]

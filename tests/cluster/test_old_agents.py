@@ -42,14 +42,14 @@ class Site:
         del self.agents[identity]
 
 
-def test_who_is_gone_for_long_is_removed_and_an_event_says_so() -> None:
+def test_a_long_disconnected_agent_is_removed_with_an_event() -> None:
     site = Site(gone=2)
     asyncio.run(site.old.check())
     assert len(site.agents) == 98 and "001" not in site.agents
     assert site.down_addresses == [b"ossec: Agent removed: 'a1-any'.", b"ossec: Agent removed: 'a2-any'."]
 
 
-def test_many_at_once_are_a_fault_of_the_network() -> None:
+def test_too_many_old_agents_at_once_are_reported_and_not_removed() -> None:
     site = Site(gone=11)
     asyncio.run(site.old.check())
     assert len(site.agents) == 100 and "11 agents are due" in site.old.fault

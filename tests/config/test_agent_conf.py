@@ -8,7 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.config.agent_conf import AgentIdentity, InvalidAgentConf, apply, check, matches
+from garrison.config.agent_conf import (
+    AgentIdentity,
+    InvalidAgentConf,
+    apply_agent_conf,
+    check,
+    matches_pattern,
+)
 from garrison.config.model import AgentConfig
 
 WEB = AgentIdentity(name="web01", os="Linux |web01 |6.1", profile=None)
@@ -20,7 +26,7 @@ def refused(text: str) -> InvalidAgentConf:
     return error.value
 
 
-def test_all_faults_come_at_once_and_the_first_section_in_the_agents_order_is_named() -> None:
+def test_all_errors_are_reported_and_the_first_section_in_agent_order_is_named() -> None:
     error = refused(
         """<agent_config>
 <labels><x/></labels>
@@ -45,22 +51,22 @@ def test_all_faults_come_at_once_and_the_first_section_in_the_agents_order_is_na
         ("<agent_config>", "syscheck"),
     ],
 )
-def test_only_known_words_are_told(text: str, section: str) -> None:
+def test_an_error_names_only_a_known_section(text: str, section: str) -> None:
     assert refused(text).section == section
 
 
 def test_a_block_for_others_is_checked_but_not_applied() -> None:
     text = '<agent_config name="db"><localfile><log_format>x</log_format></localfile></agent_config>'
-    assert apply(AgentConfig(), text, WEB, "agent.conf") == (AgentConfig(), ())
+    assert apply_agent_conf(AgentConfig(), text, WEB, "agent.conf") == (AgentConfig(), ())
     assert refused(text).section == "localfile"
 
 
-def test_warnings_of_agent_conf() -> None:
+def test_ignored_parts_of_agent_conf_give_warnings_with_their_lines() -> None:
     pattern = "x" * 20481
     text = f"""<agent_config colour="red" name="!{pattern}"><labels><label key="a">1</label></labels></agent_config>
 <agent_config>words<rootcheck><frequency>1</frequency></rootcheck></agent_config>
 words"""
-    config, warnings = apply(AgentConfig(), text, WEB, "agent.conf")
+    config, warnings = apply_agent_conf(AgentConfig(), text, WEB, "agent.conf")
     assert config.labels == ()
     assert {(fault.line, fault.found) for fault in warnings} == {
         (1, "the file has text outside of <agent_config>"),
@@ -73,15 +79,15 @@ words"""
 
 def test_an_agent_without_a_profile_has_the_profile_dash() -> None:
     text = '<agent_config profile="{}"><labels><label key="a">1</label></labels></agent_config>'
-    assert apply(AgentConfig(), text.format("-"), WEB, "x")[0].labels
-    assert not apply(AgentConfig(), text.format("web"), WEB, "x")[0].labels
+    assert apply_agent_conf(AgentConfig(), text.format("-"), WEB, "x")[0].labels
+    assert not apply_agent_conf(AgentConfig(), text.format("web"), WEB, "x")[0].labels
 
 
 SIGNS = st.text(alphabet="aAbÄä|^$!.", max_size=8)
 
 
 @given(SIGNS, SIGNS)
-def test_the_match_language_is_what_a_plain_reading_says(pattern: str, text: str) -> None:
+def test_pattern_matching_equals_a_simple_reference_implementation(pattern: str, text: str) -> None:
     negated, words = pattern.startswith("!"), pattern.removeprefix("!").split("|")
 
     def meant(word: str) -> str:
@@ -90,4 +96,4 @@ def test_the_match_language_is_what_a_plain_reading_says(pattern: str, text: str
         return (r"\A" if start else "") + body + (r"\Z" if end else "")
 
     found = any(re.search(meant(word), text, re.IGNORECASE | re.ASCII) for word in words)
-    assert matches(pattern, text) is (found != negated)
+    assert matches_pattern(pattern, text) is (found != negated)

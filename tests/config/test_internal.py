@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.config.internal import TABLE, UNUSED, override
+from garrison.config.internal import TABLE, UNUSED, override_options
 from garrison.config.model import InternalOptions
 from garrison.config.parse import parse_manager
 from garrison.config.sections.reading import Diagnostics
@@ -13,18 +13,20 @@ DEFAULTS = InternalOptions()
 
 
 @pytest.mark.parametrize("name", TABLE)
-def test_an_option_at_its_bounds(name: str) -> None:
+def test_an_option_accepts_its_bounds_and_refuses_values_outside(name: str) -> None:
     field, minimum, maximum = TABLE[name]
     stock = getattr(DEFAULTS, field)
     assert stock is None or minimum <= stock <= maximum, "None: the node decides"
     apart = "agent.normal_level=0\n" if name == "agent.warn_level" else "agent.warn_level=100\n"
     for value in (minimum, maximum):
         faults = Diagnostics("f")
-        changed = override(DEFAULTS, f"{apart}{name} = {value}\r\n", faults)
+        changed = override_options(DEFAULTS, f"{apart}{name} = {value}\r\n", faults)
         assert getattr(changed, field) == value and faults.all == []
     for bad in (str(maximum + 1), "-1", "x", "", "9" * 5000, "²", "1 2"):
         faults = Diagnostics("f")
-        assert getattr(override(DEFAULTS, f"\n{name}={bad}", faults), field) == getattr(DEFAULTS, field)
+        assert getattr(override_options(DEFAULTS, f"\n{name}={bad}", faults), field) == getattr(
+            DEFAULTS, field
+        )
         (fault,) = faults.errors
         assert fault.line == 2 and fault.expected == f"expected a whole number from {minimum} to {maximum}"
 
@@ -33,7 +35,10 @@ def test_an_option_at_its_bounds(name: str) -> None:
 def test_an_option_without_use_is_still_checked(name: str) -> None:
     minimum, maximum = UNUSED[name]
     faults = Diagnostics("f")
-    assert override(DEFAULTS, f"{name}={minimum}\n{name}={maximum}\n{name}={maximum + 1}", faults) == DEFAULTS
+    assert (
+        override_options(DEFAULTS, f"{name}={minimum}\n{name}={maximum}\n{name}={maximum + 1}", faults)
+        == DEFAULTS
+    )
     assert [(fault.line, fault.is_warning) for fault in faults.all] == [(3, False)]
 
 
@@ -47,9 +52,9 @@ def test_only_the_operators_own_file_warns_about_unused_options() -> None:
     ]
 
 
-def test_levels_must_be_apart_and_lines_must_be_options() -> None:
+def test_too_close_buffer_levels_and_malformed_lines_are_errors() -> None:
     faults = Diagnostics("f")
-    override(DEFAULTS, "agent.normal_level=90\nnonsense\n=1\na.b.c=1", faults)
+    override_options(DEFAULTS, "agent.normal_level=90\nnonsense\n=1\na.b.c=1", faults)
     assert [fault.found for fault in faults.all] == [
         "the line is not an option", "the line is not an option", "the line is not an option",
         "agent.normal_level is 90, and agent.warn_level is 90",
@@ -67,6 +72,6 @@ def test_levels_must_be_apart_and_lines_must_be_options() -> None:
 def test_a_former_name_sets_the_same_option_without_a_warning(former: str, present: str) -> None:
     faults = Diagnostics("f")
     by_former, by_present = (
-        override(DEFAULTS, f"{name}=7", faults, warns_unused=True) for name in (former, present)
+        override_options(DEFAULTS, f"{name}=7", faults, warns_unused=True) for name in (former, present)
     )
     assert by_former == by_present != DEFAULTS and faults.all == []

@@ -27,7 +27,7 @@ from garrison.core.errors import ConfigError
 )
 def test_secrets_in_urls_attributes_and_commands_are_masked(section: str) -> None:
     text = f"<ossec_config>{section}</ossec_config>"
-    shown = masked_configuration(text) + str(xml_json.sections(decode_xml(text, "").children))
+    shown = masked_configuration(text) + str(xml_json.sections_to_json(decode_xml(text, "").children))
     assert "PLANTED" not in shown and "*****" in shown
 
 

@@ -31,7 +31,7 @@ def test_the_list_is_replaced_and_nothing_else() -> None:
     assert with_nodes(after, ["10.0.0.1", "fd00::2"]) == after
 
 
-def test_the_last_cluster_counts() -> None:
+def test_only_the_last_cluster_section_is_edited() -> None:
     text = (
         "<cluster><nodes><node>a</node></nodes></cluster>\n<cluster><nodes><node>b</node></nodes></cluster>\n"
     )

@@ -240,21 +240,21 @@ def check(
 
 
 @pytest.mark.parametrize(("path", "field", "default", "good", "value", "bad"), cases(NODE_OPTIONS))
-def test_an_option_of_a_node(
+def test_each_node_option_has_its_default_and_validates_its_value(
     path: str, field: str, default: Any, good: str, value: Any, bad: tuple[str, str] | None
 ) -> None:
     check(parse_manager, path, field, default, good, value, bad)
 
 
 @pytest.mark.parametrize(("path", "field", "default", "good", "value", "bad"), cases(AGENT_OPTIONS))
-def test_an_option_of_an_agent(
+def test_each_agent_option_has_its_default_and_validates_its_value(
     path: str, field: str, default: Any, good: str, value: Any, bad: tuple[str, str] | None
 ) -> None:
     check(parse_agent, path, field, default, good, value, bad)
 
 
 @pytest.mark.parametrize("options", [NODE_OPTIONS, AGENT_OPTIONS], ids=["node", "agent"])
-def test_an_empty_option_is_absent(options: list[tuple[str, str, Any, str, Any, Any]]) -> None:
+def test_an_empty_option_gets_its_default(options: list[tuple[str, str, Any, str, Any, Any]]) -> None:
     parse: Any = parse_manager if options is NODE_OPTIONS else parse_agent
     for path, field, default, good, _, _ in options:
         element = good.removeprefix("<").split(">")[0].split(" ")[0].rstrip("/")
@@ -300,7 +300,7 @@ def test_a_warning_names_its_line_once(parse: Any, path: str, text: str, told: s
         ("words", "<ossec_config> has text outside of its sections; remove the text, or put it into a comment"),
     ],
 )  # fmt: skip
-def test_warnings_about_sections(text: str, told: str) -> None:
+def test_a_section_warning_names_its_file_and_line(text: str, told: str) -> None:
     (warning,) = parse_manager(f"<ossec_config>{text}</ossec_config>").warnings
     assert str(warning) == f"etc/ossec.conf:1: warning: {told}"
 
@@ -317,19 +317,19 @@ def test_warnings_about_sections(text: str, told: str) -> None:
         ("<remote><local_ip>a\u009b\nb</local_ip></remote>", "invalid value for element 'local_ip': 'a\\x9b\\x0ab'; expected " + ADDRESS),
     ],
 )  # fmt: skip
-def test_faults_that_take_more_than_one_option_or_trick_the_reader(text: str, told: str) -> None:
+def test_conflicting_options_and_misleading_input_are_errors(text: str, told: str) -> None:
     with pytest.raises(ConfigError) as error:
         parse_manager(f"<ossec_config>{text}</ossec_config>")
     (fault,) = [each for each in error.value.faults if not each.is_warning]
     assert str(fault) == f"etc/ossec.conf:1: error: {told}"
 
 
-def test_two_ports_of_one_number_are_fine_on_two_addresses() -> None:
+def test_one_port_number_is_allowed_on_two_addresses() -> None:
     text = "<auth><local_ip>127.0.0.2</local_ip></auth><remote><port>1515</port><local_ip>127.0.0.3</local_ip></remote>"
     assert parse_manager(f"<ossec_config>{text}</ossec_config>").warnings == ()
 
 
-def test_the_key_is_in_no_fault_and_no_repr() -> None:
+def test_the_cluster_key_appears_in_no_error_and_no_repr() -> None:
     secret = "S3cretS3cretS3cretS3cretS3cret!!"
     for key in (secret, f" {KEY}", KEY + "\n", "é" * 32, "é" * 16):
         text = f"<ossec_config><cluster><key>{key}</key><key>{key}</key><nodes><node>a</node></nodes></cluster></ossec_config>"
@@ -343,7 +343,7 @@ def test_the_key_is_in_no_fault_and_no_repr() -> None:
     assert parsed.config.cluster.key == KEY[:-1] + "_" and KEY[:-1] not in repr(parsed)
 
 
-def test_faults_are_bounded_and_errors_survive_many_warnings() -> None:
+def test_diagnostics_are_bounded_and_errors_survive_many_warnings() -> None:
     many = "<localfile/>" * 3000
     assert len(parse_manager(f"<ossec_config>{many}</ossec_config>").warnings) == 500
     with pytest.raises(ConfigError) as error:

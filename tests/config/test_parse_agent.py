@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.config import template
-from garrison.config.agent_conf import AgentIdentity, InvalidAgentConf, apply, matches
+from garrison.config.agent_conf import AgentIdentity, InvalidAgentConf, apply_agent_conf, matches_pattern
 from garrison.config.model import AgentConfig, InternalOptions
 from garrison.config.parse import parse_agent, parse_manager
 from garrison.core.errors import ConfigError
@@ -20,7 +20,7 @@ def client(options: str, rest: str = "") -> str:
 SERVER = "<server><address>10.0.0.1</address></server>"
 
 
-def test_defaults_and_failover_order() -> None:
+def test_servers_get_defaults_and_keep_their_failover_order() -> None:
     config = parse_agent(client(SERVER + "<server><address>b.example</address><port>99</port><protocol>udp</protocol>"
                                 "<max_retries>1</max_retries><retry_interval>2</retry_interval></server>")).config.client  # fmt: skip
     first, second = config.servers
@@ -52,13 +52,13 @@ def test_the_time_to_reconnect_is_above_the_notify_time() -> None:
         (client(SERVER, "<client_buffer><queue_size>0</queue_size></client_buffer>"), "invalid value for element 'queue_size': '0'"),
     ],
 )  # fmt: skip
-def test_faults(text: str, found: str) -> None:
+def test_invalid_agent_options_are_reported(text: str, found: str) -> None:
     with pytest.raises(ConfigError) as error:
         parse_agent(text)
     assert found in [fault.found for fault in error.value.faults]
 
 
-def test_old_spellings() -> None:
+def test_deprecated_option_names_work_with_a_warning() -> None:
     text = client(
         "<server-ip>10.0.0.7</server-ip><port>99</port>", "<client_buffer><length>10</length></client_buffer>"
     )
@@ -80,8 +80,8 @@ def test_old_spellings() -> None:
         ("a.c", "abc", False), ("a.c", "a.c", True),
     ],
 )  # fmt: skip
-def test_the_match_language(pattern: str, text: str, fits: bool) -> None:
-    assert matches(pattern, text) is fits
+def test_agent_conf_patterns_match_the_expected_texts(pattern: str, text: str, fits: bool) -> None:
+    assert matches_pattern(pattern, text) is fits
 
 
 IDENTITY = AgentIdentity(
@@ -96,7 +96,7 @@ def test_blocks_are_read_when_all_their_attributes_match() -> None:
 <agent_config os="Windows"><nonsense/></agent_config>
 <agent_config><client><force_reconnect_interval>1h</force_reconnect_interval></client>
 <client_buffer><queue_size>7</queue_size></client_buffer></agent_config>"""
-    config, warnings = apply(AgentConfig(), text, IDENTITY, "agent.conf")
+    config, warnings = apply_agent_conf(AgentConfig(), text, IDENTITY, "agent.conf")
     assert [(label.key, label.value) for label in config.labels] == [("a", "1"), ("b", "2")]
     assert config.client.force_reconnect_interval_s == 3600 and config.client_buffer.queue_size == 7
     assert warnings == ()
@@ -114,29 +114,29 @@ def test_blocks_are_read_when_all_their_attributes_match() -> None:
 )
 def test_a_faulty_file_names_its_section(text: str, section: str) -> None:
     with pytest.raises(InvalidAgentConf) as error:
-        apply(AgentConfig(), text, IDENTITY, "agent.conf")
+        apply_agent_conf(AgentConfig(), text, IDENTITY, "agent.conf")
     assert error.value.section == section
 
 
 def test_commands_from_the_manager_are_refused_unless_allowed() -> None:
     text = "<agent_config><localfile><log_format>command</log_format><command>id</command></localfile></agent_config>"
-    config, warnings = apply(AgentConfig(), text, IDENTITY, "agent.conf")
+    config, warnings = apply_agent_conf(AgentConfig(), text, IDENTITY, "agent.conf")
     assert config.localfiles == () and "accepts none from agent.conf" in warnings[0].found
     allowing = AgentConfig(internal=InternalOptions(logcollector_remote_commands=1))
-    assert len(apply(allowing, text, IDENTITY, "agent.conf")[0].localfiles) == 1
+    assert len(apply_agent_conf(allowing, text, IDENTITY, "agent.conf")[0].localfiles) == 1
 
 
 @given(st.text(max_size=200))
 def test_any_agent_conf_is_applied_or_refused(text: str) -> None:
     for each in (text, f"<agent_config>{text}</agent_config>"):
         try:
-            apply(AgentConfig(), each, IDENTITY, "agent.conf")
+            apply_agent_conf(AgentConfig(), each, IDENTITY, "agent.conf")
         except InvalidAgentConf:
             pass
 
 
-def test_templates_parse_without_a_word() -> None:
-    manager = template.manager_conf(
+def test_templates_parse_without_warnings() -> None:
+    manager = template.render_manager_conf(
         template.ManagerAnswers(
             node_name="m", node_type="worker", key="k" * 32, bind="10.0.0.2", nodes=("10.0.0.1",), hidden=True
         )
@@ -145,7 +145,7 @@ def test_templates_parse_without_a_word() -> None:
     assert (
         parsed.warnings == () and parsed.config.cluster.hidden and parsed.config.auth.local_ip == "10.0.0.2"
     )
-    agent = template.agent_conf(
+    agent = template.render_agent_conf(
         template.AgentAnswers(
             servers=(template.ServerAnswer(address="a"), template.ServerAnswer(address="b", port=9)),
             name="web01", logs=("/var/log/a&b.log",), enroll_manager="c", local_ip="10.0.0.3",

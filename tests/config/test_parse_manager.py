@@ -30,7 +30,7 @@ def faults_of(text: str) -> list[Diagnostic]:
     return [fault for fault in error.value.faults if not fault.is_warning]
 
 
-def test_defaults() -> None:
+def test_missing_options_get_their_defaults() -> None:
     config = parse("<ossec_config></ossec_config>").config
     assert config == ManagerConfig(auth=AuthConfig(disabled=True))
     assert not config.cluster.present and config.cluster.disabled
@@ -42,7 +42,7 @@ def test_defaults() -> None:
     assert found.present and not found.disabled and not found.hidden and found.nodes == ("10.0.0.1",)
 
 
-def test_every_option_of_the_cluster() -> None:
+def test_every_cluster_option_is_parsed() -> None:
     text = cluster(
         f"""<name>prod</name><node_name>m-1</node_name><node_type>worker</node_type><key>{KEY}</key><port>2000</port>
         <engine_port>2001</engine_port><bind_addr>10.0.0.2</bind_addr><hidden>yes</hidden><disabled>no</disabled>
@@ -89,7 +89,7 @@ def test_every_option_of_the_cluster() -> None:
         (GOOD + "<nodes><note>1</note></nodes>", 5, "invalid element in the configuration: 'note'"),
     ],
 )  # fmt: skip
-def test_each_fault_of_the_cluster_names_its_place(options: str, line: int, found: str) -> None:
+def test_each_cluster_error_names_its_file_and_line(options: str, line: int, found: str) -> None:
     (fault,) = [fault for fault in faults_of(cluster(options)) if fault.found == found]
     assert (fault.path, fault.line) == ("ossec.conf", line)
     assert KEY not in str(fault)
@@ -116,7 +116,7 @@ def test_old_spellings_warn_once_with_their_line() -> None:
     assert parse(twice).config.cluster.name == "second"
 
 
-def test_several_roots_and_comments_and_a_declaration() -> None:
+def test_several_roots_comments_and_an_xml_declaration_are_accepted() -> None:
     text = f"""<?xml version="1.0"?>
 <!-- one -->
 <ossec_config><global><logall>yes</logall></global></ossec_config>
@@ -145,7 +145,7 @@ def test_broken_files_name_the_line(text: str, line: int, part: str) -> None:
     assert fault.line == line and part in fault.found
 
 
-def test_all_faults_come_at_once_in_order() -> None:
+def test_all_errors_are_reported_at_once_in_line_order() -> None:
     text = """<ossec_config>
 <remote><connection>radio</connection><port>0</port></remote>
 <auth><port>x</port><force><enabled>maybe</enabled></force></auth>
@@ -154,7 +154,7 @@ def test_all_faults_come_at_once_in_order() -> None:
     assert [fault.line for fault in faults_of(text)] == [2, 2, 3, 3, 4]
 
 
-def test_enrollment_options_and_their_old_spellings() -> None:
+def test_enrollment_options_and_their_deprecated_names_are_parsed() -> None:
     text = """<ossec_config><auth><use_password>yes</use_password><use_source_ip>yes</use_source_ip><purge>yes</purge>
     <force><enabled>yes</enabled><key_mismatch>no</key_mismatch><disconnected_time enabled="no">2h</disconnected_time>
     <after_registration_time>30m</after_registration_time></force>
@@ -193,7 +193,7 @@ def test_enrollment_options_and_their_old_spellings() -> None:
         ("worker", "10.0.0.9", "0.0.0.0 10.0.0.2 localhost", ("10.0.0.2",), 2),
     ],
 )
-def test_a_word_for_this_node_under_nodes_stops_nothing(
+def test_a_placeholder_for_this_node_under_nodes_is_no_error(
     kind: str, bind: str, nodes: str, expected: tuple[str, ...], warnings: int
 ) -> None:
     listed = "".join(f"<node>{node}</node>" for node in nodes.split())
@@ -205,7 +205,7 @@ def test_a_word_for_this_node_under_nodes_stops_nothing(
     assert len(parsed.warnings) == warnings
 
 
-def test_remote_options() -> None:
+def test_remote_options_are_parsed_and_a_second_secure_section_is_reported() -> None:
     text = """<ossec_config><remote><connection>secure</connection><protocol>tcp, udp</protocol><local_ip>127.0.0.9</local_ip>
     <connection_overtake_time>0</connection_overtake_time><proxy_protocol>yes</proxy_protocol>
     <proxy_trusted>10.0.0.0/8</proxy_trusted></remote>
@@ -225,7 +225,7 @@ def test_whole_sections_that_are_not_used_warn_with_their_line() -> None:
     assert [line for line, _ in warnings_of(text)] == [2, 3]
 
 
-def test_internal_options() -> None:
+def test_internal_options_are_parsed_and_errors_name_their_line() -> None:
     files = {
         "internal_options.conf": "# x\nremoted.verify_msg_id=1\nother.option=5\n",
         "local": "agent.warn_level=80\n",
@@ -239,7 +239,7 @@ def test_internal_options() -> None:
 
 @settings(max_examples=300, deadline=None)
 @given(st.text(alphabet="<>/=\"'&;!-abcdefgossec_configluster \n", max_size=200))
-def test_any_text_is_a_configuration_or_its_faults(text: str) -> None:
+def test_any_text_gives_a_configuration_or_diagnostics(text: str) -> None:
     for each in (
         text,
         f"<ossec_config>{text}</ossec_config>",
@@ -288,7 +288,7 @@ SHAPED_LIKE_A_STOCK_FILE = """<!--
 """
 
 
-def test_a_file_of_a_stock_shape_is_read_with_a_word_for_everything_unused() -> None:
+def test_a_stock_file_is_parsed_with_a_warning_for_each_unused_option() -> None:
     parsed = parse(SHAPED_LIKE_A_STOCK_FILE)
     assert (
         parsed.config.auth.purge and parsed.config.cluster.disabled and parsed.config.remotes[0].port == 1514

@@ -17,9 +17,9 @@ from garrison.config.protected import (
     PATHS,
     PROGRAMS,
     TLS_FILES,
+    check_commands_allowed,
+    check_protected_settings,
     protected_values,
-    refused_commands,
-    refused_settings,
 )
 from garrison.config.pushed import PushedLayer
 from garrison.config.xml import XmlElement, decode_xml
@@ -94,7 +94,7 @@ def test_a_program_or_a_foreign_path_is_refused(option: str) -> None:
 
     def refused(value: str, **more: Any) -> list[str]:
         text = f"<ossec_config>\n<{'><'.join(steps)}>{value}</{'></'.join(reversed(steps))}></ossec_config>"
-        return [str(fault) for fault in refused_settings(sections(text), "x", HOME, **more)]
+        return [str(fault) for fault in check_protected_settings(sections(text), "x", HOME, **more)]
 
     for value in (FOREIGN, "../../opt/chosen", "etc/../../x", f"{HOME}/../x", f"{HOME}2/x"):
         (told,) = refused(value)
@@ -105,7 +105,7 @@ def test_a_program_or_a_foreign_path_is_refused(option: str) -> None:
         assert not refused("etc/file") and not refused(f"{HOME}/etc/file")
 
 
-def test_present_values_may_stay() -> None:
+def test_existing_protected_values_may_stay() -> None:
     text = "<ossec_config><cluster><engine_path>/usr/bin/nats-server</engine_path></cluster></ossec_config>"
     assert protected_values(sections(text)) == {("cluster/engine_path", "/usr/bin/nats-server")}
     text = "<ossec_config><cluster><key>k</key><nodes><node>a</node><node>b</node></nodes></cluster></ossec_config>"
@@ -164,7 +164,7 @@ GROUP_FILES = several(element("agent_config", MODULES), element("agent_config", 
 def test_the_check_and_the_agent_read_every_text_alike(text: str) -> None:
     identity = agent_conf.AgentIdentity(name="web01", os="Linux", profile=None)
     try:
-        config, _ = agent_conf.apply(AGENT, text, identity, "agent.conf")
+        config, _ = agent_conf.apply_agent_conf(AGENT, text, identity, "agent.conf")
     except agent_conf.InvalidAgentConf:
         with pytest.raises(agent_conf.InvalidAgentConf):
             agent_conf.check(text, "agent.conf", NO_COMMANDS)
@@ -178,14 +178,14 @@ def test_the_check_and_the_agent_read_every_text_alike(text: str) -> None:
         assert any(option.text not in ALLOWED for option in written), "stock agents may take any of several"
     else:
         assert forbidden == []
-    guarded, _ = agent_conf.apply(AgentConfig(), text, identity, "agent.conf")
+    guarded, _ = agent_conf.apply_agent_conf(AgentConfig(), text, identity, "agent.conf")
     assert [source for source in guarded.localfiles if source.command] == []
 
 
-def test_the_module_for_commands_has_a_rule_of_its_own() -> None:
+def test_the_command_module_has_its_own_permission_setting() -> None:
     module = sections('<agent_config><wodle name="command"><command>uptime</command></wodle></agent_config>')
-    assert refused_commands(module, "x", NO_COMMANDS)
-    assert not refused_commands(module, "x", {"localfile": NO_COMMANDS["localfile"]})
+    assert check_commands_allowed(module, "x", NO_COMMANDS)
+    assert not check_commands_allowed(module, "x", {"localfile": NO_COMMANDS["localfile"]})
 
 
 def message_output(url: str, kind: str = "message") -> list[XmlElement]:
@@ -198,11 +198,15 @@ def message_output(url: str, kind: str = "message") -> list[XmlElement]:
 def test_a_message_output_cannot_name_a_file(parameter: str) -> None:
     for name in (parameter, parameter.upper(), f"%{ord(parameter[0]):x}{parameter[1:]}"):
         url = f"slack://hidden/B/C?mode=hook&{name}=notes.json"
-        (fault,) = refused_settings(message_output(url), "x", HOME)
+        (fault,) = check_protected_settings(message_output(url), "x", HOME)
         assert "names a file of the host" in fault.found and "hidden" not in str(fault)
-        assert not refused_settings(message_output(url), "x", HOME, protected_values(message_output(url)))
-    assert not refused_settings(message_output("slack://A/B/C?mode=hook"), "x", HOME)
-    assert not refused_settings(message_output(f"https://example.org/?{parameter}=a", "webhook"), "x", HOME)
+        assert not check_protected_settings(
+            message_output(url), "x", HOME, protected_values(message_output(url))
+        )
+    assert not check_protected_settings(message_output("slack://A/B/C?mode=hook"), "x", HOME)
+    assert not check_protected_settings(
+        message_output(f"https://example.org/?{parameter}=a", "webhook"), "x", HOME
+    )
 
 
 def test_no_other_service_of_apprise_opens_files() -> None:
@@ -230,7 +234,7 @@ def test_the_same_commands_are_refused_in_the_configuration_of_a_group() -> None
     assert "agent.conf:2: error: the command 'id' is not allowed" in str(error.value)
 
 
-def test_a_pattern_that_is_none_is_refused_in_the_configuration_of_a_group() -> None:
+def test_an_invalid_pattern_is_refused_in_a_group_configuration() -> None:
     localfile = "<localfile><log_format>syslog</log_format><location>/a</location>{}</localfile>"
     text = f"<agent_config>\n{localfile}</agent_config>"
     with pytest.raises(agent_conf.InvalidAgentConf) as error:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from garrison.config.model import GlobalConfig, ManagerConfig
 from garrison.config.parse import parse_manager
-from garrison.config.pushed import MAX_BYTES, PushedLayer, origin_of
+from garrison.config.pushed import MAX_BYTES, PushedLayer, format_origin
 from garrison.core.errors import ConfigError
 
 OWN = """<ossec_config>
@@ -22,13 +22,13 @@ OWN = """<ossec_config>
 
 
 def with_pushed(*texts: str, own: str = OWN) -> ManagerConfig:
-    layers = [PushedLayer(text, origin_of(place + 1)) for place, text in enumerate(texts)]
+    layers = [PushedLayer(text, format_origin(place + 1)) for place, text in enumerate(texts)]
     return parse_manager(own, pushed=layers).config
 
 
 def faults(text: str, own: str = OWN) -> list[str]:
     with pytest.raises(ConfigError) as caught:
-        parse_manager(own, pushed=[PushedLayer(text, origin_of(3, "w1"))])
+        parse_manager(own, pushed=[PushedLayer(text, format_origin(3, "w1"))])
     return [str(fault) for fault in caught.value.faults if not fault.is_warning]
 
 
@@ -41,13 +41,13 @@ def test_pushed_options_override_and_others_stay() -> None:
     assert config.global_.logall and config.alerts.log_alert_level == 7
 
 
-def test_a_node_without_enrollment_keeps_to_that() -> None:
+def test_pushed_options_do_not_enable_disabled_enrollment() -> None:
     own = "<ossec_config><global/></ossec_config>"
     config = with_pushed("<auth><purge>yes</purge></auth>", own=own)
     assert config.auth.disabled and config.auth.purge
 
 
-def test_rulesets_come_together() -> None:
+def test_pushed_and_local_ruleset_sections_are_merged() -> None:
     own = "<ossec_config><ruleset><rule_dir>etc/rules</rule_dir></ruleset></ossec_config>"
     config = with_pushed("<ruleset><rule_exclude>a.xml</rule_exclude></ruleset>", own=own)
     assert [folder.path for folder in config.ruleset.rule_dirs] == ["etc/rules"]
@@ -69,12 +69,12 @@ def test_rulesets_come_together() -> None:
         ("<alerts>", 1, "invalid XML"),
     ],
 )
-def test_faults_name_version_node_and_line(text: str, place: int, word: str) -> None:
+def test_errors_name_version_node_and_line(text: str, place: int, word: str) -> None:
     found = faults(text)
     assert any(fault.startswith(f"pushed v3 for w1:{place}: ") and word in fault for fault in found), found
 
 
-def test_nothing_and_too_much_are_refused() -> None:
+def test_empty_and_oversized_texts_are_refused() -> None:
     assert "the text has no sections" in faults("<ossec_config></ossec_config>")[0]
     assert "too long" in faults("<global/>" + " " * MAX_BYTES)[0]
 
@@ -83,7 +83,7 @@ def test_flags_that_sound_like_secrets_may_be_pushed() -> None:
     assert with_pushed("<auth><use_password>yes</use_password></auth>").auth.use_password
 
 
-def test_faults_of_the_own_text_are_its_own() -> None:
+def test_errors_in_the_local_text_name_the_local_file() -> None:
     with pytest.raises(ConfigError) as caught:
         parse_manager(OWN.replace("3", "99"), "own.conf", pushed=[PushedLayer("<global/>", "pushed v1")])
     assert {fault.path for fault in caught.value.faults} == {"own.conf"}

@@ -43,7 +43,7 @@ def test_missing_internal_options_are_the_defaults_and_both_files_count(home: Ho
     assert len(loaded.digest) == 64
 
 
-def test_faults_of_all_files_come_together(home: Home) -> None:
+def test_errors_of_all_files_are_reported_together(home: Home) -> None:
     home.conf.write_text("<ossec_config>\n<nonsense/></ossec_config>")
     home.local_internal_options.write_text("remoted.max_attempts=0\n")
     assert [line.split(" error")[0] for line in told(home)] == [
@@ -52,7 +52,7 @@ def test_faults_of_all_files_come_together(home: Home) -> None:
     ]
 
 
-def test_files_that_are_none(home: Home) -> None:
+def test_a_missing_non_utf8_empty_or_oversized_file_is_an_error(home: Home) -> None:
     assert told(home) == ["ossec.conf: error: the file cannot be read: No such file or directory"]
     home.conf.write_bytes(b"<ossec_config>\n\xff</ossec_config>")
     assert told(home) == ["ossec.conf:2: error: the file is not UTF-8 text; save it as UTF-8"]
@@ -98,7 +98,7 @@ PIECES = st.sampled_from(
 
 @settings(max_examples=300, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(pieces=st.lists(PIECES, max_size=14), root=st.booleans())
-def test_check_and_use_have_one_opinion(home: Home, pieces: list[str], root: bool) -> None:
+def test_checking_and_loading_give_the_same_diagnostics(home: Home, pieces: list[str], root: bool) -> None:
     text = "".join(pieces)
     home.conf.write_text(f"<ossec_config>{text}</ossec_config>" if root else text, encoding="utf-8")
     report = check_home(home)

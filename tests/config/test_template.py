@@ -9,7 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.config.parse import parse_agent, parse_manager
-from garrison.config.template import AgentAnswers, ManagerAnswers, ServerAnswer, agent_conf, manager_conf
+from garrison.config.template import (
+    AgentAnswers,
+    ManagerAnswers,
+    ServerAnswer,
+    render_agent_conf,
+    render_manager_conf,
+)
 from garrison.config.xml import decode_xml
 from garrison.core.errors import ConfigError
 
@@ -32,8 +38,8 @@ FULL_AGENT = AgentAnswers(
         ),
     ],
 )  # fmt: skip
-def test_a_node_s_text_is_clean(answers: ManagerAnswers) -> None:
-    parsed = parse_manager(manager_conf(answers))
+def test_the_node_template_parses_without_warnings_and_keeps_all_values(answers: ManagerAnswers) -> None:
+    parsed = parse_manager(render_manager_conf(answers))
     cluster, auth, (remote,) = parsed.config.cluster, parsed.config.auth, parsed.config.remotes
     assert parsed.warnings == ()
     assert (cluster.name, cluster.node_name, cluster.node_type, cluster.key, cluster.nodes) == (
@@ -49,8 +55,8 @@ def test_a_node_s_text_is_clean(answers: ManagerAnswers) -> None:
 
 
 @pytest.mark.parametrize("answers", [AGENT, FULL_AGENT])
-def test_an_agent_s_text_is_clean(answers: AgentAnswers) -> None:
-    parsed = parse_agent(agent_conf(answers))
+def test_the_agent_template_parses_without_warnings_and_keeps_all_values(answers: AgentAnswers) -> None:
+    parsed = parse_agent(render_agent_conf(answers))
     client, enrollment = parsed.config.client, parsed.config.client.enrollment
     assert parsed.warnings == ()
     assert [(s.address, s.port) for s in client.servers] == [(s.address, s.port) for s in answers.servers]
@@ -60,7 +66,9 @@ def test_an_agent_s_text_is_clean(answers: AgentAnswers) -> None:
     assert client.time_reconnect_s == (300 if answers.notify_time_s == "100" else 60)
 
 
-@pytest.mark.parametrize("text", [manager_conf(NODE), agent_conf(FULL_AGENT)], ids=["node", "agent"])
+@pytest.mark.parametrize(
+    "text", [render_manager_conf(NODE), render_agent_conf(FULL_AGENT)], ids=["node", "agent"]
+)
 def test_every_option_has_a_comment_above_it(text: str) -> None:
     above = ""
     silent = []
@@ -76,11 +84,11 @@ EXPLAINED_TOGETHER = ("address", "port", "protocol", "max_retries", "retry_inter
 
 
 @given(st.text(max_size=40))
-def test_no_answer_breaks_out_of_its_option(answer: str) -> None:
+def test_no_value_can_inject_xml_outside_its_option(answer: str) -> None:
     """An answer becomes the text of one element, or the file is invalid XML."""
     for text, name in (
-        (manager_conf(ManagerAnswers(node_name=answer, node_type="master", key=KEY, nodes=(answer,), bind=answer, port=answer)), "cluster"),
-        (agent_conf(AgentAnswers(servers=(ServerAnswer(address=answer, port=answer),), name=answer, logs=(answer,))), "client"),
+        (render_manager_conf(ManagerAnswers(node_name=answer, node_type="master", key=KEY, nodes=(answer,), bind=answer, port=answer)), "cluster"),
+        (render_agent_conf(AgentAnswers(servers=(ServerAnswer(address=answer, port=answer),), name=answer, logs=(answer,))), "client"),
     ):  # fmt: skip
         try:
             (root,) = decode_xml(text, "x").children

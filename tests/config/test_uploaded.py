@@ -36,14 +36,14 @@ def home(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_the_engine_of_the_node_stays_what_it_is(home: Path) -> None:
+def test_an_upload_cannot_change_the_nats_settings(home: Path) -> None:
     assert code_of(home, OWN % (ENGINE, "<global><logall>yes</logall></global>")) == (0, "")
     assert code_of(home, OWN % ("", "")) == (0, "")
     code, told = code_of(home, OWN % ("<engine_path>/tmp/program</engine_path>", ""))
     assert code == 1127 and "names a program: /tmp/program; only etc/ossec.conf" in told
 
 
-def test_the_node_stays_in_its_cluster(home: Path) -> None:
+def test_an_upload_cannot_move_the_node_to_another_cluster(home: Path) -> None:
     """A node would trust every host of another cluster."""
     same = OWN % (ENGINE, "")
     for wrong in (same.replace(KEY, "f" * 32), same.replace("192.0.2.1", "203.0.113.9")):
@@ -52,13 +52,13 @@ def test_the_node_stays_in_its_cluster(home: Path) -> None:
         assert "f" * 32 not in told
 
 
-def test_paths_end_at_the_home_folder(home: Path) -> None:
+def test_paths_outside_the_home_folder_are_refused(home: Path) -> None:
     assert code_of(home, OWN % ("", f"<ruleset><rule_dir>{home}/etc/rules</rule_dir></ruleset>")) == (0, "")
     code, told = code_of(home, OWN % ("", "<ruleset><rule_dir>/srv</rule_dir><list>../a</list></ruleset>"))
     assert code == 1127 and "/srv" in told and "../a" in told
 
 
-def test_other_faults_keep_their_numbers(home: Path) -> None:
+def test_other_errors_keep_their_error_codes(home: Path) -> None:
     command = "<localfile><log_format>command</log_format><command>id</command></localfile>"
     assert code_of(home, OWN % ("", command)) == (0, "")
     assert code_of(home, OWN % ("", command), NO_COMMANDS)[0] == 1124

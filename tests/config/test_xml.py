@@ -20,7 +20,7 @@ def fault_of(text: str) -> Diagnostic:
     return fault
 
 
-def test_roots_lines_attributes_and_texts() -> None:
+def test_roots_lines_attributes_and_texts_are_parsed() -> None:
     document = decode_xml('\ufeff<?xml version="1.0"?>\n<a x="1">\n <b> t </b>\n</a>\n\n<c/>', "x")
     first, second = document.children
     assert (first.name, first.line, first.attributes) == ("a", 2, {"x": "1"})
@@ -29,7 +29,7 @@ def test_roots_lines_attributes_and_texts() -> None:
     assert [leaf.name for leaf in document.leaves()] == ["b"]
 
 
-def test_comments_vanish_and_lines_stay() -> None:
+def test_comments_are_removed_and_line_numbers_are_kept() -> None:
     document = decode_xml("<!-- a -- b\n--- --><a>x<!-- <b>\n-->y</a>\n<c/>", "x")
     assert [(root.name, root.line) for root in document.children] == [("a", 2), ("c", 4)]
     assert document.children[0].raw == "x\ny"
@@ -42,7 +42,7 @@ def test_comments_vanish_and_lines_stay() -> None:
         ("http://x/?a=1&b=2;c", "http://x/?a=1&b=2;c"),
     ],
 )  # fmt: skip
-def test_ampersands_as_people_write_them(written: str, read: str) -> None:
+def test_escaped_and_bare_ampersands_are_accepted(written: str, read: str) -> None:
     (root,) = decode_xml(f"<a>{written}</a>", "x").children
     assert root.text == read
 
@@ -85,7 +85,7 @@ def test_refused_content_is_reported_with_its_line(text: str, told: str) -> None
     ],
     ids=lambda text: text[:12],
 )  # fmt: skip
-def test_bombs_are_over_soon(text: str) -> None:
+def test_xml_bombs_are_processed_within_a_second(text: str) -> None:
     def read() -> None:
         with contextlib.suppress(ConfigError):
             decode_xml(text, "x")
@@ -101,7 +101,7 @@ PIECES = st.sampled_from(
 
 @settings(max_examples=400)
 @given(st.lists(PIECES, max_size=40).map("".join))
-def test_any_text_is_elements_or_one_fault_with_a_line_of_it(text: str) -> None:
+def test_any_text_gives_elements_or_one_error_with_a_valid_line(text: str) -> None:
     try:
         document = decode_xml(text, "x")
     except ConfigError as error:
@@ -111,7 +111,7 @@ def test_any_text_is_elements_or_one_fault_with_a_line_of_it(text: str) -> None:
         assert all(1 <= leaf.line <= text.count("\n") + 1 for leaf in document.leaves())
 
 
-def test_a_backslash_makes_a_bracket_text() -> None:
+def test_a_backslash_escapes_an_angle_bracket() -> None:
     """Queries of the Windows event channel contain such brackets."""
     query = r'\<QueryList>\<Select Path="System">*[System[(Level&lt;=3)]]\</Select>\</QueryList>'
     found = decode_xml(f"<a><query>{query}</query><path>C:\\\\</path></a>", "x").children[0]

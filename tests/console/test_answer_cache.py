@@ -22,7 +22,7 @@ def answer(size: int = 1) -> ApiAnswer:
     return ApiAnswer(status=200, content=b"x" * size, content_type="application/json")
 
 
-def test_an_answer_is_good_for_its_session_and_for_a_moment() -> None:
+def test_a_cached_response_is_valid_briefly_and_only_for_its_session() -> None:
     recent, sessions = AnswerCache(2.0), BrowserSessions(SeededEntropy(1))
     mine, other, first = session_of(sessions), session_of(sessions), answer()
     recent.keep(mine, "/x?", first, 10.0, mine.changes)
@@ -32,7 +32,7 @@ def test_an_answer_is_good_for_its_session_and_for_a_moment() -> None:
     assert recent.find(mine, "/x?", 12.0) is None
 
 
-def test_what_was_asked_before_a_change_does_not_hold_after_it() -> None:
+def test_a_change_invalidates_responses_requested_before_it() -> None:
     recent, mine = AnswerCache(2.0), session_of(BrowserSessions(SeededEntropy(1)))
     begun = mine.changes
     mine.changes += 1
@@ -40,7 +40,7 @@ def test_what_was_asked_before_a_change_does_not_hold_after_it() -> None:
     assert recent.find(mine, "/x?", 10.0) is None
 
 
-def test_the_oldest_give_way_to_large_ones() -> None:
+def test_the_oldest_responses_are_evicted_for_large_ones() -> None:
     recent, mine = AnswerCache(2.0), session_of(BrowserSessions(SeededEntropy(1)))
     for name in "abc":
         recent.keep(mine, name, answer(MAX_BYTES // 2), 10.0, 0)
@@ -66,7 +66,7 @@ async def test_windows_that_ask_the_same_cost_one_call_until_something_changes(t
 
 
 @played
-async def test_a_page_counts_as_one_call_and_a_program_is_still_bounded(tmp_path: Path) -> None:
+async def test_a_page_counts_as_one_call_and_the_rate_limit_still_applies(tmp_path: Path) -> None:
     """The page of agents makes three calls."""
     async with console(tmp_path, settings=settings_of(access={"max_request_per_minute": 10})) as lab:
         api = played_api(lab)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.console.assets import assets
+from garrison.console.assets import load_assets
 from tests.support.console.pages import console
 from tests.support.played import played
 
@@ -27,7 +27,7 @@ async def test_nobody_sees_anything_before_logging_in(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_wrong_password_is_told_in_the_reader_s_language(tmp_path: Path) -> None:
+async def test_a_wrong_password_is_reported_in_the_language_of_the_user(tmp_path: Path) -> None:
     async with console(tmp_path, logged_in=False) as lab:
         wrong = {"user": '"><script>', "password": "x"}
         response = await lab.ask("POST", "/login", wrong)
@@ -41,13 +41,13 @@ async def test_a_wrong_password_is_told_in_the_reader_s_language(tmp_path: Path)
     "away", ["https://evil.example/", "//evil.example", "/\\evil.example", "javascript:alert(1)", "/a\r\nb"]
 )
 @played
-async def test_nobody_is_sent_elsewhere(tmp_path: Path, away: str) -> None:
+async def test_a_login_never_redirects_to_another_site(tmp_path: Path, away: str) -> None:
     async with console(tmp_path, logged_in=False) as lab:
         assert await lab.post("/login", user="wazuh", password=lab.node.words["wazuh"], next=away) == "/"
 
 
 @played
-async def test_who_is_logged_in_needs_no_log_in_page(tmp_path: Path) -> None:
+async def test_a_logged_in_user_is_redirected_from_the_login_page(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         for path, there in (
             ("/login", "/"),
@@ -76,7 +76,7 @@ async def test_forms_of_other_sites_change_nothing(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_token_that_counts_no_more_ends_the_session(tmp_path: Path) -> None:
+async def test_a_revoked_token_ends_the_session(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         await lab.get("/")
         await lab.node.call("PUT", "/security/user/revoke")
@@ -86,14 +86,14 @@ async def test_a_token_that_counts_no_more_ends_the_session(tmp_path: Path) -> N
 
 
 @played
-async def test_logging_out_ends_it(tmp_path: Path) -> None:
+async def test_logging_out_ends_the_session(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         assert await lab.post("/logout") == "/login"
         assert (await lab.ask("GET", "/")).status == 303 and len(lab.console.sessions) == 0
 
 
 @played
-async def test_a_refused_change_is_told_where_the_reader_was(tmp_path: Path) -> None:
+async def test_a_refused_change_is_reported_on_the_previous_page(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         session = next(iter(lab.console.sessions._all.values()))
         response = await lab.ask(
@@ -106,7 +106,7 @@ async def test_a_refused_change_is_told_where_the_reader_was(tmp_path: Path) -> 
 
 
 @played
-async def test_language_and_theme_are_the_browser_s(tmp_path: Path) -> None:
+async def test_language_and_theme_are_stored_per_browser(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         assert await lab.post("/preferences", language="zh-Hans", next="/account") == "/account"
         await lab.post("/preferences", theme="dark")
@@ -117,7 +117,7 @@ async def test_language_and_theme_are_the_browser_s(tmp_path: Path) -> None:
 
 
 @played
-async def test_pages_that_are_not_there_and_methods_that_are_not_known(tmp_path: Path) -> None:
+async def test_unknown_pages_give_404_and_unknown_methods_give_405(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         for path in (
             "/nothing",
@@ -131,14 +131,14 @@ async def test_pages_that_are_not_there_and_methods_that_are_not_known(tmp_path:
 
 
 @played
-async def test_assets_may_be_kept_for_ever_and_need_no_session(tmp_path: Path) -> None:
+async def test_assets_are_cached_as_immutable_and_need_no_session(tmp_path: Path) -> None:
     async with console(tmp_path, logged_in=False) as lab:
-        for asset in assets().values():
+        for asset in load_assets().values():
             response = await lab.ask("GET", asset.path)
             assert response.status == 200 and "immutable" in dict(response.headers)["Cache-Control"]
 
 
 def test_no_request_ever_leaves_the_origin() -> None:
-    for name, asset in assets().items():
+    for name, asset in load_assets().items():
         if not name.startswith("vendor/") and name != "mark.svg":
             assert b"http://" not in asset.content and b"https://" not in asset.content, name

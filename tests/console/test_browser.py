@@ -66,7 +66,7 @@ def tab_to(page: Page, selector: str) -> None:
 
 
 @pytest.mark.parametrize(("language", "theme"), [("en-US", "light"), ("zh-CN", "dark")])
-def test_nothing_keeps_people_from_using_a_page(lab: Place, language: str, theme: str) -> None:
+def test_no_page_has_accessibility_violations(lab: Place, language: str, theme: str) -> None:
     found = []
     with visitor(lab.chromium, lab.url(), lab.password, language=language, theme=theme) as page:
         for path in PAGES:
@@ -191,7 +191,7 @@ def test_a_failover_is_seen_without_a_click(lab: Place) -> None:
     lab.nodes.start(master)
 
 
-def test_pictures_are_of_this_console() -> None:
+def test_the_screenshots_of_the_readme_exist() -> None:
     """The readmes show pages that there are."""
     folder = Path(__file__).parents[2] / "docs/images"
     assert {each.name for each in folder.glob("*.png")} >= {"overview-en-light.png", "failover-zh-dark.png"}

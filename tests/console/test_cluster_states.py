@@ -11,23 +11,23 @@ from typing import Any
 
 import pytest
 
-from garrison.cluster.balance.plan import BalanceSettings, plan
-from garrison.cluster.balance.service import share_of
-from garrison.cluster.failover_commands import balance_of
+from garrison.cluster.balance.plan import BalanceSettings, plan_moves
+from garrison.cluster.balance.service import build_planned_share
+from garrison.cluster.failover_commands import build_balance_report
 from garrison.cluster.rpc.failover import DrainProgress, ListedDrain, RebalancePreview
-from garrison.cluster.status.commands import status_answer
+from garrison.cluster.status.commands import build_cluster_status
 from garrison.cluster.status.health import ClusterView, MemberView
-from garrison.cluster.status.history import ClusterMinutes, History, HistoryReading, joined
-from garrison.cluster.status.lost_agents import losses_of
+from garrison.cluster.status.history import ClusterMinutes, History, HistoryReading, merge_node_series
+from garrison.cluster.status.lost_agents import find_agent_losses
 from garrison.cluster.status.report import OutputStatus
 from garrison.console.page_table import all_page_routes
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.terms import MasterTerm
 from garrison.core.tally import AlertCounts
 from garrison.history.rehearsal.orders import RehearsalTask
-from garrison.history.rehearsal.status import failed, final_status
+from garrison.history.rehearsal.status import final_status, make_failed_progress
 from garrison.registry.model import Agent
-from garrison.registry.statuses.model import AgentStatus, by_state
+from garrison.registry.statuses.model import AgentStatus, count_by_state
 from tests.api.lab import answer_plainly
 from tests.cluster.status.test_health import node, view
 from tests.console.pages.test_rules import CONFIG, lay_out
@@ -120,15 +120,15 @@ def furnish(lab: ApiNode, scene: Scene) -> None:
     index = lab.agents.index()
     lab.agents.index = lambda: index  # type: ignore[method-assign]
     statuses = list(lab.agents.statuses.values())
-    seen = replace(scene.view, losses=losses_of(statuses, names, {}, AT))
+    seen = replace(scene.view, losses=find_agent_losses(statuses, names, {}, AT))
     lab.cluster.down = list(scene.down)
     lab.cluster.infos = [replace(lab.cluster.infos[0], name=name) for name in names]
     lab.cluster.name = names[0]
     lab.cluster.answers |= {
         "job_list": [JOB],
-        "job_show": final_status(JOB, {each.name: failed("it is away") for each in scene.view.nodes}, {}, {}),
-        "cluster_status": status_answer(seen, statuses, scene.agents, AT),
-        "history": history_of(names, scene, by_state(statuses, scene.agents)),
+        "job_show": final_status(JOB, {each.name: make_failed_progress("it is away") for each in scene.view.nodes}, {}, {}),
+        "cluster_status": build_cluster_status(seen, statuses, scene.agents, AT),
+        "history": history_of(names, scene, count_by_state(statuses, scene.agents)),
         "failover": failover_of(names, scene),
         "drift_diff": lambda given: {**given, "diff": DIFFERENCE},
         "config_diff": {"text": DIFFERENCE},
@@ -144,7 +144,7 @@ def history_of(names: Sequence[str], scene: Scene, states: dict[str, int]) -> Cl
     first, count = int(AT // 60) - 5, 10
     known = {name: own.series(first, count) for name in names}
     down = {each.name: each.left_at for each in scene.down}
-    return joined(first, count, {**known, **dict.fromkeys(down)}, down)
+    return merge_node_series(first, count, {**known, **dict.fromkeys(down)}, down)
 
 
 def failover_of(names: Sequence[str], scene: Scene) -> dict[str, Any]:
@@ -152,14 +152,14 @@ def failover_of(names: Sequence[str], scene: Scene) -> dict[str, Any]:
         [NodeInfo(name=name, address="", agents=9 * place) for place, name in enumerate(names)],
         BalanceSettings(),
     )
-    made = plan(nodes, {name: [f"{name}-{number}" for number in range(9)] for name in names}, settings)
-    shares = [share_of(each, made) for each in nodes]
+    made = plan_moves(nodes, {name: [f"{name}-{number}" for number in range(9)] for name in names}, settings)
+    shares = [build_planned_share(each, made) for each in nodes]
     preview = filled(
         {"balanced": made.is_balanced, "tolerance_percent": 10, "nodes": shares}, RebalancePreview
     )
     parts: dict[str, Any] = {
         "terms": [asdict(MasterTerm(number=1, node="m1", since=AT - 600, how="silence", former="m2"))],
-        "balance": balance_of(preview, NOT_MOVING),
+        "balance": build_balance_report(preview, NOT_MOVING),
         "events": [{"at": AT, "who": "root", "node": "m1", "kind": "node drained", "about": "m2"}],
     }
     unknown = dict.fromkeys(scene.unknown, "no answer in time")
@@ -221,7 +221,7 @@ def pages(scene: Scene) -> Iterator[str]:
 
 @pytest.mark.parametrize("name", SCENES)
 @played
-async def test_every_page_is_there(tmp_path: Path, name: str) -> None:
+async def test_every_page_loads_in_every_cluster_state(tmp_path: Path, name: str) -> None:
     async with console(tmp_path) as lab:
         furnish(lab.node, SCENES[name])
         lay_out(tmp_path)
@@ -252,7 +252,7 @@ async def test_a_node_that_is_down_is_on_the_map_and_its_warning_leads_to_its_pa
 
 
 @played
-async def test_lost_agents_are_told_at_once(tmp_path: Path) -> None:
+async def test_lost_agents_are_shown_at_once(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         furnish(lab.node, replace(SCENES["healthy"], agents=5, lost=4))
         overview = await lab.get("/")

@@ -14,7 +14,7 @@ import pytest
 from garrison.access import passwords
 from garrison.console.application import Response
 from garrison.console.page_table import all_page_routes
-from garrison.console.visit import digest
+from garrison.console.visit import content_digest
 from tests.api.lab import answer_plainly, furnish
 from tests.console.foreign_data import EDITED, PAGES, fill, furnish_with
 from tests.support.api.played import PlayedApi
@@ -99,7 +99,7 @@ def expected(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Markup]:
 
 @pytest.mark.parametrize("kind", HOSTILE)
 @played
-async def test_what_others_wrote_is_text_on_every_page(
+async def test_untrusted_input_is_escaped_on_every_page(
     tmp_path: Path, expected: dict[str, Markup], kind: str
 ) -> None:
     """No text from outside adds an element or an attribute to a page."""
@@ -119,7 +119,7 @@ FORM = {
     "act": "restart",
     "ids": "001",
     "text": "<agent_config>\n</agent_config>\n",
-    "started": digest(b""),
+    "started": content_digest(b""),
     "new": "Another.Passw0rd2",
     "again": "Another.Passw0rd2",
     "logs": "hello",
@@ -154,7 +154,7 @@ def api_of_all(lab: Lab) -> PlayedApi:
 
 
 @played
-async def test_no_form_without_its_proof_changes_anything(tmp_path: Path) -> None:
+async def test_no_form_without_its_csrf_token_changes_anything(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api, paths = api_of_all(lab), all_paths("POST")
         proof = next(iter(lab.console.sessions._all.values())).proof
@@ -186,7 +186,7 @@ CHANGES = {"drain", "step_down", "rebalance", "add_group", "remove_group", "rest
 
 
 @played
-async def test_who_may_nothing_sees_nothing_and_does_nothing(tmp_path: Path) -> None:
+async def test_a_user_without_rights_sees_and_changes_nothing(tmp_path: Path) -> None:
     """The administrator's same forms show that there was something to do."""
     planted = "planted-7f3a"
     async with console(tmp_path, logged_in=False) as lab:
@@ -221,7 +221,7 @@ async def sent_by_all_forms(lab: Lab) -> list[str]:
 
 
 @played
-async def test_a_removed_user_is_out_at_once(tmp_path: Path) -> None:
+async def test_a_removed_user_is_logged_out_at_once(tmp_path: Path) -> None:
     async with console(tmp_path, logged_in=False) as lab:
         everything = {"actions": ["group:read"], "resources": ["group:id:*"], "effect": "allow"}
         await lab.node.user_with("leaver", everything)
@@ -273,7 +273,7 @@ AWAY = (
 
 @pytest.mark.parametrize("name", AWAY)
 @played
-async def test_no_name_of_a_file_leads_elsewhere(tmp_path: Path, name: str) -> None:
+async def test_no_file_name_escapes_its_folder(tmp_path: Path, name: str) -> None:
     secret = "planted-key-7f3a"
     for folder in ("etc/rules", "etc/lists", "etc/decoders", "etc/shared/blue"):
         (tmp_path / folder).mkdir(parents=True)

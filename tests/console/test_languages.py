@@ -12,8 +12,8 @@ import pytest
 from babel.messages.extract import extract_from_file
 
 from garrison import console
-from garrison.console.languages import CHINESE, ENGLISH, NAMES, ReaderLocale, chosen, zone_of
-from garrison.console.translations import catalogs, read_catalog
+from garrison.console.languages import CHINESE, ENGLISH, NAMES, ReaderLocale, choose_language, find_time_zone
+from garrison.console.translations import load_catalogs, read_catalog
 
 FOLDER = Path(console.__file__).parent
 NOW = datetime(2026, 12, 17, 8, 15, 9, tzinfo=UTC)
@@ -34,13 +34,15 @@ NOW = datetime(2026, 12, 17, 8, 15, 9, tzinfo=UTC)
         ("", "zh;q=x,,;;,en" * 200, ENGLISH),
     ],
 )
-def test_the_reader_s_choice_comes_before_his_browser_s(wish: str, accepted: str, language: str) -> None:
-    assert chosen(wish, accepted) == language
+def test_the_language_choice_of_the_user_overrides_the_browser(
+    wish: str, accepted: str, language: str
+) -> None:
+    assert choose_language(wish, accepted) == language
 
 
-def test_times_are_those_of_the_reader_s_zone() -> None:
-    english = ReaderLocale(ENGLISH, catalogs()[ENGLISH], zone_of("Asia/Shanghai"))
-    chinese = ReaderLocale(CHINESE, catalogs()[CHINESE])
+def test_times_are_shown_in_the_time_zone_of_the_user() -> None:
+    english = ReaderLocale(ENGLISH, load_catalogs()[ENGLISH], find_time_zone("Asia/Shanghai"))
+    chinese = ReaderLocale(CHINESE, load_catalogs()[CHINESE])
     assert english.moment(NOW) == "2026-12-17 16:15:09" and chinese.moment(NOW) == "2026-12-17 08:15:09"
     assert english.ago(NOW.timestamp() - 180, NOW) == "3 minutes ago"
     assert chinese.ago("2026-12-17T08:12:09Z", NOW) == "3分钟前"
@@ -53,8 +55,8 @@ def test_times_are_those_of_the_reader_s_zone() -> None:
 
 
 @pytest.mark.parametrize("name", ["", "Nowhere/Else", "../../etc/passwd", "x" * 5000, "\0"])
-def test_a_zone_that_nobody_knows_is_utc(name: str) -> None:
-    assert zone_of(name) is UTC
+def test_an_unknown_time_zone_falls_back_to_utc(name: str) -> None:
+    assert find_time_zone(name) is UTC
 
 
 def messages() -> Iterator[tuple[Any, str]]:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from garrison.analysis.starter import moved_ids
-from garrison.console.render import _described
+from garrison.console.render import _translate_rule_description
 
 CHINESE: Any = {"reader_locale": SimpleNamespace(code="zh-Hans")}
 
@@ -16,6 +16,9 @@ CHINESE: Any = {"reader_locale": SimpleNamespace(code="zh-Hans")}
 @pytest.mark.parametrize("site_ids", [{200834}, {200834, 210834}])
 def test_a_moved_rule_is_translated_and_the_sites_rule_is_not(site_ids: set[int]) -> None:
     moved = moved_ids({200834}, site_ids)[200834]
-    translated = _described(CHINESE, "A login failed.", 200834)
-    assert "登录" in translated and _described(CHINESE, "A login failed.", str(moved)) == translated
-    assert _described(CHINESE, "The till is open.", 200834) == "The till is open."
+    translated = _translate_rule_description(CHINESE, "A login failed.", 200834)
+    assert (
+        "登录" in translated
+        and _translate_rule_description(CHINESE, "A login failed.", str(moved)) == translated
+    )
+    assert _translate_rule_description(CHINESE, "The till is open.", 200834) == "The till is open."

@@ -59,7 +59,7 @@ async def buttons(lab: Lab) -> dict[str, set[str]]:
 
 
 @played
-async def test_a_reader_sees_no_button_that_refuses(tmp_path: Path) -> None:
+async def test_a_read_only_user_sees_no_forbidden_buttons(tmp_path: Path) -> None:
     async with console(tmp_path, logged_in=False) as lab:
         await lab.log_in()
         own = await buttons(lab)

@@ -9,28 +9,35 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.console.alerts.charts import HEIGHT, WIDTH, lines, nice_top, short, stacked
-from garrison.console.terms import spans
-from garrison.console.topology import MAX_DRAWN, topology_map
+from garrison.console.alerts.charts import (
+    HEIGHT,
+    WIDTH,
+    build_line_chart,
+    build_stacked_chart,
+    format_axis_value,
+    round_up_axis_max,
+)
+from garrison.console.terms import build_term_spans
+from garrison.console.topology import MAX_DRAWN, build_topology_map
 
 VALUES = st.lists(st.none() | st.floats(0, 1e9, allow_nan=False), max_size=40)
 
 
 def test_a_value_that_is_not_known_is_a_gap() -> None:
-    chart = lines({"a": [1.0, 2.0, None, 4.0, 5.0]})
+    chart = build_line_chart({"a": [1.0, 2.0, None, 4.0, 5.0]})
     assert chart.layers[0].line.count("M") == 2 and chart.layers[0].last == 5.0 and chart.top == 5.0
-    assert lines({"a": [None, None]}).is_empty and stacked({}).is_empty
+    assert build_line_chart({"a": [None, None]}).is_empty and build_stacked_chart({}).is_empty
 
 
-def test_layers_stand_on_each_other() -> None:
-    chart = stacked({"low": [5.0, 5.0], "high": [5.0, 5.0]})
+def test_chart_layers_are_stacked() -> None:
+    chart = build_stacked_chart({"low": [5.0, 5.0], "high": [5.0, 5.0]})
     assert chart.top == 10.0
     assert chart.layers[0].line == "M0.0,50.0L1000.0,50.0" and chart.layers[1].line == "M0.0,0.0L1000.0,0.0"
 
 
 @given(st.dictionaries(st.sampled_from("abc"), VALUES, min_size=1))
-def test_nothing_is_drawn_outside(series: dict[str, list[float | None]]) -> None:
-    for chart in (lines(series), stacked(series)):
+def test_all_points_stay_inside_the_chart(series: dict[str, list[float | None]]) -> None:
+    for chart in (build_line_chart(series), build_stacked_chart(series)):
         for layer in chart.layers:
             for x, y in re.findall(r"(-?[\d.]+),(-?[\d.]+)", layer.line + layer.area):
                 assert 0 <= float(x) <= WIDTH and 0 <= float(y) <= HEIGHT
@@ -40,11 +47,17 @@ def test_nothing_is_drawn_outside(series: dict[str, list[float | None]]) -> None
     ("value", "top"), [(0, 1), (1, 1), (3, 5), (5, 5), (11, 20), (99, 100), (1020, 2000)]
 )
 def test_the_upper_edge_is_a_round_number(value: float, top: float) -> None:
-    assert nice_top(value) == top
+    assert round_up_axis_max(value) == top
 
 
-def test_short_numbers() -> None:
-    assert [short(each) for each in (None, 0, 12.34, 1020, 3.2e6)] == ["–", "0", "12.3", "1.02k", "3.2M"]
+def test_numbers_are_shortened_with_unit_suffixes() -> None:
+    assert [format_axis_value(each) for each in (None, 0, 12.34, 1020, 3.2e6)] == [
+        "–",
+        "0",
+        "12.3",
+        "1.02k",
+        "3.2M",
+    ]
 
 
 def node(name: str, *, answers: bool = True) -> dict[str, Any]:
@@ -60,7 +73,7 @@ def cluster(
 
 def test_the_master_stands_on_top_and_problems_color_a_node() -> None:
     wrong = {"node": "m3", "severity": "warning"}
-    found = topology_map(cluster(node("m1", answers=False), node("m2"), node("m3"), problems=(wrong,)))
+    found = build_topology_map(cluster(node("m1", answers=False), node("m2"), node("m3"), problems=(wrong,)))
     assert [(box.name, box.look, box.is_master) for box in found.boxes] == [
         ("m2", "good", True),
         ("m1", "bad", False),
@@ -72,7 +85,7 @@ def test_the_master_stands_on_top_and_problems_color_a_node() -> None:
 @pytest.mark.parametrize("count", [0, 1, 5, 6, 47])
 @pytest.mark.parametrize("master", [None, "n0"])
 def test_boxes_do_not_overlap_and_many_are_counted(count: int, master: str | None) -> None:
-    found = topology_map(cluster(*(node(f"n{number}") for number in range(count)), master=master))
+    found = build_topology_map(cluster(*(node(f"n{number}") for number in range(count)), master=master))
     places = {(box.x, box.y) for box in found.boxes}
     assert len(places) == len(found.boxes) == min(count, MAX_DRAWN) and found.left_out == max(
         0, count - MAX_DRAWN
@@ -87,7 +100,7 @@ def test_terms_end_where_the_next_begin() -> None:
         {"node": "b", "since": -100.0},
         {"node": "c", "since": -200.0},
     ]
-    found = spans(terms, 0.0, 100.0)
+    found = build_term_spans(terms, 0.0, 100.0)
     assert {name: [(span.x, span.width) for span in each] for name, each in found.items()} == {
         "a": [(500.0, 300.0)],
         "b": [(800.0, 200.0), (0.0, 500.0)],

@@ -14,7 +14,7 @@ from garrison.coordination import stream_writer as stream_write
 from garrison.coordination.bucket_store import EngineBucket
 from garrison.coordination.link import BucketEntry, CaughtUp, Change, Removed
 from garrison.coordination.session import EngineSession
-from garrison.coordination.stream_reader import present_entries
+from garrison.coordination.stream_reader import collect_current_entries
 from garrison.core.errors import ClusterUnavailable
 from tests.support.clock import FakeClock
 from tests.support.played import played
@@ -33,7 +33,7 @@ class Link:
     def session(self) -> EngineSession:
         return self._session
 
-    def note_write(self, *, was_taken: bool) -> None:
+    def record_write_result(self, *, was_taken: bool) -> None:
         self.taken.append(was_taken)
 
     async def add_stream(self, config: object) -> None:
@@ -56,14 +56,14 @@ def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @played
-async def test_the_next_leader_is_waited_for() -> None:
+async def test_a_write_waits_for_the_next_leader() -> None:
     link: Any = Link(deaf=2)
     assert await EngineBucket(link, "agents", None, 3).put("a", b"1") == 7
     assert link.taken == [True]
 
 
 @played
-async def test_not_for_long() -> None:
+async def test_the_wait_for_the_next_leader_times_out() -> None:
     link: Any = Link(deaf=3)
     with pytest.raises(ClusterUnavailable):
         await EngineBucket(link, "agents", None, 3).put("a", b"1")
@@ -71,7 +71,7 @@ async def test_not_for_long() -> None:
 
 
 @played
-async def test_a_write_that_the_former_leader_lost_is_sent_again_as_the_same_one() -> None:
+async def test_a_write_lost_by_the_former_leader_is_resent_with_the_same_id() -> None:
     link: Any = Link(deaf=1, lost=2)
     assert await EngineBucket(link, "agents", None, 3).put("a", b"1") == 7
     assert len(link.ids) == 4 and len(set(link.ids)) == 1, "the engine can know it again"
@@ -89,7 +89,7 @@ async def told(*changes: Change) -> AsyncGenerator[Change, None]:
 
 
 @played
-async def test_who_lists_a_table_sees_what_was_written_before() -> None:
+async def test_listing_a_table_includes_all_earlier_writes() -> None:
     """A replica says that it is through with what it has, and gets the rest a moment later."""
     behind = (
         entry("1", 1),
@@ -100,6 +100,9 @@ async def test_who_lists_a_table_sees_what_was_written_before() -> None:
         entry("4", 5),
     )
     for minimum, keys in ((0, "12"), (2, "12"), (3, "2"), (4, "23")):
-        assert "".join(each.key for each in await present_entries(told(*behind), "pushed", minimum)) == keys
+        assert (
+            "".join(each.key for each in await collect_current_entries(told(*behind), "pushed", minimum))
+            == keys
+        )
     with pytest.raises(ClusterUnavailable):
-        await present_entries(told(*behind), "pushed", 6)
+        await collect_current_entries(told(*behind), "pushed", 6)

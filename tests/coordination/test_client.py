@@ -44,7 +44,7 @@ class Watching:
         await asyncio.wait_for(self._task, ENDS_WITHIN_S)
 
 
-def test_an_entry_that_runs_out_is_told_while_others_keep_changing(tmp_path: Path) -> None:
+def test_an_expired_entry_is_reported_while_others_keep_changing(tmp_path: Path) -> None:
     """A node that dies in a large cluster: the others' cards never leave a quiet moment."""
 
     lives_s = 4.0
@@ -87,7 +87,7 @@ def test_an_entry_that_runs_out_is_told_while_others_keep_changing(tmp_path: Pat
     asyncio.run(play())
 
 
-def test_a_connection_that_the_engine_ends_with_an_error_is_made_again(tmp_path: Path) -> None:
+def test_the_client_reconnects_after_nats_closes_with_an_error(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
             bucket = await link.bucket("agents")
@@ -103,7 +103,7 @@ def test_a_connection_that_the_engine_ends_with_an_error_is_made_again(tmp_path:
     asyncio.run(play())
 
 
-def test_subscriptions_begin_before_the_engine_and_survive_it(tmp_path: Path) -> None:
+def test_subscriptions_can_start_before_nats_and_survive_its_restart(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
             late = make_link(members[0], "late")
@@ -146,7 +146,7 @@ def make_link(member: Member, name: str) -> EngineLink:
     )
 
 
-def test_a_caller_hears_at_once_that_the_answer_failed_or_that_too_many_ask(tmp_path: Path) -> None:
+def test_a_failed_or_overloaded_handler_gives_the_caller_an_error_at_once(tmp_path: Path) -> None:
     async def play() -> None:
         async with (
             engines(tmp_path) as members,

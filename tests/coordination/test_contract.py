@@ -212,7 +212,9 @@ SCENES = [table, writing_together, watching, watching_on, contents, talking, cal
 
 
 @pytest.mark.parametrize("scene", SCENES, ids=lambda scene: scene.__name__)
-def test_in_memory(scene: Callable[[Pair], Awaitable[None]], tmp_path: Path) -> None:
+def test_the_in_memory_link_meets_the_contract(
+    scene: Callable[[Pair], Awaitable[None]], tmp_path: Path
+) -> None:
     async def play() -> None:
         async with in_memory(tmp_path) as links:
             await scene(links)
@@ -221,7 +223,7 @@ def test_in_memory(scene: Callable[[Pair], Awaitable[None]], tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("scene", SCENES, ids=lambda scene: scene.__name__)
-def test_in_a_simulated_world(scene: Callable[[Pair], Awaitable[None]]) -> None:
+def test_the_simulated_link_meets_the_contract(scene: Callable[[Pair], Awaitable[None]]) -> None:
     """The double that loses, delays and splits; here it does none of it."""
     loop, dice = SimLoop(1), random.Random(1)
     hub = SimHub(loop, Network(dice), ["one"], dice)
@@ -230,7 +232,7 @@ def test_in_a_simulated_world(scene: Callable[[Pair], Awaitable[None]]) -> None:
 
 @pytest.mark.engine
 @pytest.mark.parametrize("scene", SCENES, ids=lambda scene: scene.__name__)
-def test_on_an_engine(scene: Callable[[Pair], Awaitable[None]], tmp_path: Path) -> None:
+def test_the_nats_link_meets_the_contract(scene: Callable[[Pair], Awaitable[None]], tmp_path: Path) -> None:
     async def play() -> None:
         async with on_an_engine(tmp_path) as links:
             await scene(links)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from nats.aio.msg import Msg
 
-from garrison.coordination.stream_reader import delivery
+from garrison.coordination.stream_reader import parse_delivery_info
 from garrison.core.errors import ClusterUnavailable
 
 REPLIES = [
@@ -16,15 +16,19 @@ REPLIES = [
 
 
 @pytest.mark.parametrize("reply", REPLIES)
-def test_it_is_read_as_the_client_reads_it(reply: str) -> None:
+def test_the_reply_subject_is_parsed_as_the_nats_client_parses_it(reply: str) -> None:
     metadata = Msg.Metadata._from_reply(reply)
-    assert delivery(reply) == (metadata.sequence.stream, metadata.sequence.consumer, metadata.num_pending)
-    assert delivery(reply) == (205, 7, 41)
+    assert parse_delivery_info(reply) == (
+        metadata.sequence.stream,
+        metadata.sequence.consumer,
+        metadata.num_pending,
+    )
+    assert parse_delivery_info(reply) == (205, 7, 41)
 
 
 @pytest.mark.parametrize(
     "reply", ["", "x", "$JS.ACK.a", "$JS.ACK.a.b.1.x.7.1.2", "$JS.NAK.a.b.1.205.7.1.2", "a." * 9]
 )
-def test_another_form_begins_the_watch_anew(reply: str) -> None:
+def test_an_unknown_reply_subject_restarts_the_watch(reply: str) -> None:
     with pytest.raises(ClusterUnavailable):
-        delivery(reply)
+        parse_delivery_info(reply)

@@ -32,7 +32,9 @@ class Warnings(logging.Handler):
 
 @pytest.mark.parametrize("own", ["127.0.0.1", None])
 @played
-async def test_only_a_member_that_should_be_there_is_missed(tmp_path: Path, own: str | None) -> None:
+async def test_the_connection_warning_waits_for_the_own_member_to_start(
+    tmp_path: Path, own: str | None
+) -> None:
     clock, stop = FakeClock(), Stop()
     files = identity(tmp_path, "m1", ["127.0.0.1"])
     link = EngineLink(

@@ -23,9 +23,9 @@ from garrison.coordination.identity.certificates import (
     write_identity,
 )
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
-from garrison.coordination.identity.restricted_nodes import RestrictedNode, user_of
+from garrison.coordination.identity.restricted_nodes import RestrictedNode, engine_user_name
 from garrison.coordination.link import BucketEntry, CaughtUp, Removed
-from garrison.coordination.nats.conf import inbox_of, replicas
+from garrison.coordination.nats.conf import inbox_subject, replicas
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import (
@@ -83,7 +83,7 @@ async def trusted(member: Member, name: str = "one") -> AsyncIterator[tuple[Engi
 async def issued(member: Member, folder: Path, who: RestrictedNode = WORKER) -> AsyncIterator[GatewayLink]:
     """A node with an issued worker's identity; connected once its entry is there."""
     both = derive_authorities(KEY, "test")
-    leaf = issue_leaf(both.issued, who.node, who.role, [], SystemEntropy(), user=user_of(who.id))
+    leaf = issue_leaf(both.issued, who.node, who.role, [], SystemEntropy(), user=engine_user_name(who.id))
     bundle = decode_bundle(encode_bundle(both, leaf))
     assert bundle.is_issued and (bundle.node, bundle.role, bundle.cluster) == (who.node, who.role, "test")
     files = write_identity(folder / who.node, bundle.authority_pem, bundle.issued_pem, bundle.leaf)
@@ -95,7 +95,7 @@ async def issued(member: Member, folder: Path, who: RestrictedNode = WORKER) -> 
         replicas=1,
         clock=SystemClock(),
         entropy=SystemEntropy(),
-        inbox=inbox_of(who.node),
+        inbox=inbox_subject(who.node),
     )
     stop = Stop()
     task = start(link.run(stop), name="issued")
@@ -116,7 +116,7 @@ async def both_sides(folder: Path) -> AsyncIterator[tuple[EngineLink, GatewayLin
 
 
 @played
-async def test_who_is_not_listed_is_not_let_in_and_who_is_revoked_is_cut_off(tmp_path: Path) -> None:
+async def test_an_unlisted_node_is_refused_and_a_revoked_node_is_disconnected(tmp_path: Path) -> None:
     async with (
         engines(tmp_path) as members,
         trusted(members[0]) as (one, store),
@@ -132,7 +132,7 @@ async def test_who_is_not_listed_is_not_let_in_and_who_is_revoked_is_cut_off(tmp
 
 
 @played
-async def test_reading_and_watching(tmp_path: Path) -> None:
+async def test_a_worker_reads_and_watches_through_the_gateway(tmp_path: Path) -> None:
     async with both_sides(tmp_path) as (one, w1, _):
         agents = await one.bucket("agents")
         await agents.put("agent.001", b"first")
@@ -175,7 +175,7 @@ async def test_a_large_table_comes_in_pages(tmp_path: Path) -> None:
 
 
 @played
-async def test_files(tmp_path: Path) -> None:
+async def test_a_worker_downloads_files_through_the_gateway(tmp_path: Path) -> None:
     async with both_sides(tmp_path) as (one, w1, _):
         content = bytes(range(256)) * (3 * messages.CHUNK_BYTES // 256)
         digest = await (await one.files("shared")).put(content)
@@ -190,7 +190,7 @@ async def test_files(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_worker_publishes_its_own_alerts_only_and_hears_who_wants_them(tmp_path: Path) -> None:
+async def test_a_worker_publishes_only_its_own_alerts_and_receives_subscriptions(tmp_path: Path) -> None:
     async with both_sides(tmp_path) as (one, w1, _store):
         heard: list[tuple[str, bytes]] = []
         stop = Stop()
@@ -218,7 +218,7 @@ async def test_a_worker_publishes_its_own_alerts_only_and_hears_who_wants_them(t
 
 
 @played
-async def test_a_worker_writes_its_own_card_and_statuses_only(tmp_path: Path) -> None:
+async def test_a_worker_writes_only_its_own_node_info_and_statuses(tmp_path: Path) -> None:
     async with both_sides(tmp_path) as (_, w1, _store):
         nodes, status = await w1.bucket("nodes"), await w1.bucket("status")
         node_info = json.dumps({"name": "w1"}).encode()
@@ -257,7 +257,7 @@ async def test_a_worker_writes_its_own_card_and_statuses_only(tmp_path: Path) ->
 
 
 @played
-async def test_calls_both_ways_and_those_that_a_worker_may_not_make(tmp_path: Path) -> None:
+async def test_calls_work_both_ways_and_forbidden_calls_are_refused(tmp_path: Path) -> None:
     async with both_sides(tmp_path) as (one, w1, _):
 
         async def release(data: bytes) -> bytes:
@@ -280,7 +280,7 @@ async def test_calls_both_ways_and_those_that_a_worker_may_not_make(tmp_path: Pa
 
 
 @played
-async def test_the_engine_itself_holds_a_worker_to_its_name(tmp_path: Path) -> None:
+async def test_nats_itself_restricts_a_worker_to_its_own_name(tmp_path: Path) -> None:
     """Attacks with a stolen identity and another client."""
     async with both_sides(tmp_path) as (one, w1, _store):
         heard: list[str] = []
@@ -312,7 +312,7 @@ async def test_the_engine_itself_holds_a_worker_to_its_name(tmp_path: Path) -> N
 
 
 @played
-async def test_questions_of_no_known_form_are_refused(tmp_path: Path) -> None:
+async def test_malformed_requests_are_refused(tmp_path: Path) -> None:
     async with both_sides(tmp_path) as (_, w1, _store):
         for command, data in (
             ("get", b"["),
@@ -330,7 +330,7 @@ async def test_questions_of_no_known_form_are_refused(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_worker_watches_on_through_another_gate(tmp_path: Path) -> None:
+async def test_a_watch_continues_through_another_gateway(tmp_path: Path) -> None:
     async with engines(tmp_path) as members, AsyncExitStack() as first_gate:
         one, store = await first_gate.enter_async_context(trusted(members[0], "one"))
         await store.add(WORKER)
@@ -356,7 +356,7 @@ async def test_a_worker_watches_on_through_another_gate(tmp_path: Path) -> None:
                 await asyncio.wait_for(task, ENDS_WITHIN_S)
 
 
-def test_a_bundle_says_who_it_is_for_and_damage_is_told() -> None:
+def test_an_identity_bundle_names_its_node_and_a_damaged_one_is_refused() -> None:
     both, foreign = derive_authorities(KEY, "test"), derive_authorities(KEY[::-1], "test")
     leaf = issue_leaf(both.nodes, "m2", "master", ["10.0.0.1"], SystemEntropy())
     bundle = decode_bundle(encode_bundle(both, leaf))

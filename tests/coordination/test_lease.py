@@ -17,7 +17,7 @@ from tests.support.wait import until
 
 
 @pytest.mark.parametrize("is_handed", [True, False])
-def test_who_gives_it_away_waits_for_the_renewal_that_is_under_way(
+def test_releasing_the_lease_waits_for_the_renewal_in_flight(
     monkeypatch: pytest.MonkeyPatch, is_handed: bool
 ) -> None:
     update, is_under_way, may_end = MemoryBucket.update, asyncio.Event(), asyncio.Event()
@@ -42,7 +42,7 @@ def test_who_gives_it_away_waits_for_the_renewal_that_is_under_way(
         is_under_way.clear()
         await clock.advance(1.1)
         await is_under_way.wait()
-        giving = start(one.hand_to("m2") if is_handed else one.step_down(), name="give")
+        giving = start(one.offer_to("m2") if is_handed else one.step_down(), name="give")
         await asyncio.sleep(0)
         may_end.set()
         await giving

@@ -23,7 +23,7 @@ def answer(**group: object) -> bytes:
     return json.dumps({"data": {"meta_cluster": {"leader": "n0", "peer": "p0", **group}}}).encode()
 
 
-def test_the_leader_and_the_others() -> None:
+def test_the_peer_list_has_the_leader_and_its_replicas() -> None:
     replicas = [
         {"name": "n1", "peer": "p1"},
         {"name": "Server name unknown at this time", "peer": "p2", "offline": True},
@@ -44,13 +44,13 @@ def test_the_leader_and_the_others() -> None:
 @pytest.mark.parametrize(
     "text", [b"", b"[]", b"{}", b'{"data": 1}', b'{"data": {"meta_cluster": []}}', answer(replicas=[1])]
 )
-def test_anything_else_is_refused(text: bytes) -> None:
+def test_a_malformed_peer_list_is_refused(text: bytes) -> None:
     with pytest.raises(PeerError):
         decode_peers(text)
 
 
 @pytest.mark.engine
-def test_a_member_that_is_gone_counts_no_more(tmp_path: Path) -> None:
+def test_a_removed_member_is_no_longer_counted(tmp_path: Path) -> None:
     async def story() -> None:
         async with engines(tmp_path, 3) as three, linked(three[0], "n0") as link:
             await until(lambda: link.bucket("agents"), what="a table that has a leader")
@@ -76,7 +76,7 @@ def test_a_member_that_is_gone_counts_no_more(tmp_path: Path) -> None:
                 if await are({"n0", "n1"}):
                     return True
                 with contextlib.suppress(CoordinationError):
-                    await peers.take_out(lost, *asked)
+                    await peers.remove_peer(lost, *asked)
                 return False
 
             await until(counts_no_more, what="it counts no more")
@@ -90,7 +90,7 @@ def test_a_member_that_is_gone_counts_no_more(tmp_path: Path) -> None:
 
 
 @pytest.mark.engine
-def test_a_plain_node_may_not_ask_for_it(tmp_path: Path) -> None:
+def test_an_ordinary_node_cannot_remove_a_member(tmp_path: Path) -> None:
     async def story() -> None:
         async with engines(tmp_path, 1) as (lone,), linked(lone, "n0") as link:
             for subject in ("$JS.API.SERVER.REMOVE", "$SYS.REQ.SERVER.PING.JSZ"):

@@ -39,7 +39,7 @@ def test_the_window_covers_the_round_trip_and_adds_a_short_queue(bytes_per_s: in
     window, round_trip_s = TransferWindow(), 0.1
     for _ in range(100):
         took_s = max(round_trip_s, window.size_bytes / bytes_per_s)
-        window.note_answer(window.chunk_bytes(1), window.size_bytes, took_s)
+        window.record_response(window.chunk_bytes(1), window.size_bytes, took_s)
     assert round_trip_s < window.size_bytes / bytes_per_s < 0.3
 
 
@@ -91,7 +91,7 @@ def test_the_status_counts_the_failing_transfers_that_it_does_not_name() -> None
     transfers = Transfers(clock)
     for clock.at_s in (0.0, 30.0):
         for number in range(8):
-            with pytest.raises(ClusterUnavailable), transfers.noting_failures(f"file{number}"):
+            with pytest.raises(ClusterUnavailable), transfers.recording_failures(f"file{number}"):
                 raise ClusterUnavailable("cut")
     problems = transfers.problems({})
     assert len(problems) == 6 and problems[-1].startswith("3 more transfers keep failing")

@@ -39,7 +39,7 @@ def a_bucket() -> Callable[[], Awaitable[Bucket]]:
 
 
 @played
-async def test_who_comes_while_one_write_is_under_way_is_part_of_the_next(written: list[list[str]]) -> None:
+async def test_writes_that_arrive_during_a_write_join_the_next_batch(written: list[list[str]]) -> None:
     together = WriteBatcher(a_bucket(), FakeClock())
     found = await asyncio.gather(*(together.write(new(f"a{number}", f"b{number}")) for number in range(3)))
     assert written == [["a0", "b0", "a1", "b1", "a2", "b2"]]
@@ -47,7 +47,7 @@ async def test_who_comes_while_one_write_is_under_way_is_part_of_the_next(writte
 
 
 @played
-async def test_who_comes_soon_after_a_write_waits_for_others(written: list[list[str]]) -> None:
+async def test_a_write_soon_after_a_batch_waits_for_more_writes(written: list[list[str]]) -> None:
     clock = FakeClock()
     together = WriteBatcher(a_bucket(), clock, 0.5 * MANY_CALLERS)
     assert await together.write(new("a")) == [1]
@@ -61,7 +61,7 @@ async def test_who_comes_soon_after_a_write_waits_for_others(written: list[list[
 
 
 @played
-async def test_a_taken_key_costs_only_who_wanted_it(written: list[list[str]]) -> None:
+async def test_a_key_conflict_fails_only_the_affected_write(written: list[list[str]]) -> None:
     the_bucket = a_bucket()
     bucket = await the_bucket()
     await bucket.put("b1", b"taken")
@@ -75,7 +75,7 @@ async def test_a_taken_key_costs_only_who_wanted_it(written: list[list[str]]) ->
 
 
 @played
-async def test_the_second_one_of_a_key_sees_what_the_first_one_did(written: list[list[str]]) -> None:
+async def test_the_second_write_to_a_key_conflicts_with_the_first(written: list[list[str]]) -> None:
     together = WriteBatcher(a_bucket(), FakeClock())
     wishes = [together.write(new("a")), together.write(new("a", "b")), together.write(new("c"))]
     first, second, third = await asyncio.gather(*wishes, return_exceptions=True)
@@ -84,7 +84,7 @@ async def test_the_second_one_of_a_key_sees_what_the_first_one_did(written: list
 
 
 @played
-async def test_at_its_end_nobody_waits_for_ever() -> None:
+async def test_shutdown_fails_all_waiting_writes() -> None:
     reached = asyncio.Event()
 
     async def never() -> Bucket:

@@ -19,7 +19,7 @@ def test_every_failure_is_a_store_error(tmp_path: Path) -> None:
         make_folder(tmp_path / "file/below/it")
 
 
-def test_a_new_file_replaces_nothing(tmp_path: Path) -> None:
+def test_writing_a_new_file_never_replaces_an_existing_one(tmp_path: Path) -> None:
     path = tmp_path / "agent.conf"
     assert write_new(path, b"mine", 0o600)
     assert not write_new(path, b"template")

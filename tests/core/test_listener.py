@@ -50,7 +50,7 @@ async def is_closed(connection: socket.socket) -> bool:
     return await asyncio.get_running_loop().sock_recv(connection, 10) == b""
 
 
-def test_a_connection_is_handed_on_with_its_first_byte_unread() -> None:
+def test_a_connection_is_passed_on_with_its_first_byte_unread() -> None:
     async def scene() -> None:
         async with open_receiver() as receiver:
             early, late = await receiver.connect(), await receiver.connect("127.0.0.2")
@@ -68,7 +68,7 @@ def test_a_connection_is_handed_on_with_its_first_byte_unread() -> None:
     asyncio.run(scene())
 
 
-def test_a_silent_crowd_drives_out_itself() -> None:
+def test_a_flood_of_silent_connections_evicts_its_own_oldest() -> None:
     async def scene() -> None:
         async with open_receiver(max_silent=20) as receiver:
             other = await receiver.connect("127.0.0.9")
@@ -84,7 +84,7 @@ def test_a_silent_crowd_drives_out_itself() -> None:
     asyncio.run(scene())
 
 
-def test_silence_ends() -> None:
+def test_a_silent_connection_is_closed_after_a_timeout() -> None:
     async def scene() -> None:
         async with open_receiver(silent_s=0.0) as receiver:
             connection = await receiver.connect()

@@ -19,11 +19,11 @@ from garrison.core.log import FOREIGN_BYTES, printable
         (b"\xff\x9b1m", r"\xff\x9b1m"),
     ],
 )
-def test_printable(text: str | bytes, shown: str) -> None:
+def test_unprintable_characters_are_escaped(text: str | bytes, shown: str) -> None:
     assert printable(text) == printable(text, None) == shown
 
 
-def test_the_length_and_what_is_kept() -> None:
+def test_long_text_is_truncated_and_chosen_characters_stay_unescaped() -> None:
     assert printable("a" * 300) == "a" * 200 + "..."
     assert printable("\n" * 300, 6) == r"\x0a\x"[:6] + "..."
     assert printable("\n" * 300, None) == r"\x0a" * 300

@@ -30,7 +30,7 @@ def test_a_line_is_there_when_the_call_returns(tmp_path: Path, monkeypatch: pyte
 
 
 @pytest.mark.parametrize("max_waiting", [1000, 10])
-def test_nobody_waits_for_a_disk_that_hangs(
+def test_logging_does_not_block_on_a_hanging_disk(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, max_waiting: int
 ) -> None:
     """A full pipe without a reader stands for the disk, because every write to it waits."""

@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from garrison.core.log import add_stderr
-from garrison.core.systemd import REPORT_EVERY_S, UnitState, reporting
+from garrison.core.log import add_stderr_handler
+from garrison.core.systemd import REPORT_EVERY_S, UnitState, reporting_to_systemd
 from tests.support.clock import FakeClock
 
 
 def report(address: str, states: list[UnitState]) -> None:
     async def scene() -> None:
         clock = FakeClock()
-        async with reporting(clock, iter(states).__next__, {"NOTIFY_SOCKET": address}):
+        async with reporting_to_systemd(clock, iter(states).__next__, {"NOTIFY_SOCKET": address}):
             await asyncio.sleep(0)
             await clock.advance(REPORT_EVERY_S * (len(states) - 1))
 
@@ -50,6 +50,6 @@ def test_only_the_journal_gets_priorities(
     stream = os.fstat(2)
     monkeypatch.setenv("JOURNAL_STREAM", f"{stream.st_dev}:{stream.st_ino}" if is_journal else "0:0")
     logger = logging.Logger("alone")
-    add_stderr(logger, logging.Formatter())
+    add_stderr_handler(logger, logging.Formatter())
     logger.error("one\ntwo")
     assert capfd.readouterr().err == expected

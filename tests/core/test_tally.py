@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from garrison.core.tally import BOUNDS_S, AlertCounts, AlertTally, median_s
 
 
-def test_an_alert_waits_until_it_is_written() -> None:
+def test_the_latency_of_an_alert_is_recorded_when_it_is_written() -> None:
     tally = AlertTally()
     tally.accept(5, 100.0)
     tally.accept(12, 100.1)
@@ -44,6 +44,6 @@ def test_the_median_lies_between_the_right_bounds(waits_s: list[float]) -> None:
     assert found is not None and low <= found <= high
 
 
-def test_the_median_of_nothing_and_of_very_long_times() -> None:
+def test_the_median_is_none_without_data_and_capped_at_the_last_bound() -> None:
     assert median_s(AlertCounts().waits) is None
     assert median_s([0] * len(BOUNDS_S) + [3]) == BOUNDS_S[-1]

@@ -12,7 +12,7 @@ from garrison.core.tasks import Stop, TaskSet, Wakeup, first_of, follow, keep_ru
 from tests.support.clock import FakeClock
 
 
-def test_an_owner_that_is_cancelled_while_its_tasks_end_is_cancelled() -> None:
+def test_cancelling_an_owner_during_task_shutdown_is_not_swallowed() -> None:
     async def scene() -> None:
         is_ending, may_end = asyncio.Event(), asyncio.Event()
 
@@ -39,7 +39,7 @@ def test_an_owner_that_is_cancelled_while_its_tasks_end_is_cancelled() -> None:
     asyncio.run(scene())
 
 
-def test_work_that_is_done_together_ends_together() -> None:
+def test_run_all_returns_all_results_and_cancels_the_others_on_a_failure() -> None:
     async def scene() -> None:
         begun, ended = asyncio.Event(), asyncio.Event()
 
@@ -69,7 +69,7 @@ def test_work_that_is_done_together_ends_together() -> None:
     asyncio.run(scene())
 
 
-def test_a_bell_that_rang_before_somebody_rested_is_heard() -> None:
+def test_a_wakeup_set_before_the_wait_is_not_lost() -> None:
     async def scene() -> None:
         wakeup, stop = Wakeup(), Stop()
         wakeup.set()
@@ -107,7 +107,7 @@ def test_a_pause_ends_with_its_time_or_with_the_stop() -> None:
     asyncio.run(scene())
 
 
-def test_a_duty_that_fails_begins_again_until_it_is_told_to_end() -> None:
+def test_a_failing_task_restarts_with_backoff_until_it_is_stopped() -> None:
     async def scene() -> None:
         clock, stop = FakeClock(), Stop()
         began: list[float] = []
@@ -134,7 +134,7 @@ def test_a_duty_that_fails_begins_again_until_it_is_told_to_end() -> None:
     asyncio.run(scene())
 
 
-def test_a_duty_that_fails_at_the_end_does_not_begin_again() -> None:
+def test_a_task_that_fails_during_shutdown_is_not_restarted() -> None:
     async def scene() -> None:
         clock, stop = FakeClock(), Stop()
 
@@ -150,7 +150,7 @@ def test_a_duty_that_fails_at_the_end_does_not_begin_again() -> None:
     asyncio.run(scene())
 
 
-def test_the_first_wait_ends_coroutines_but_not_the_futures_of_the_caller() -> None:
+def test_waiting_for_the_first_result_cancels_coroutines_but_not_futures() -> None:
     async def scene() -> None:
         kept = asyncio.get_running_loop().create_future()
         done = await first_of(

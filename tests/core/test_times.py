@@ -10,7 +10,7 @@ from garrison.api.http import formats
 from garrison.cli.rehearsal.job_client import read_period
 from garrison.cli.terminal.time_options import duration_option, time_option
 from garrison.core.times import duration_text, parse_duration, parse_iso_time, parse_time
-from garrison.query.checks import DateError, FieldKind, check_of
+from garrison.query.checks import DateError, FieldKind, compile_clause
 from garrison.query.syntax import DATABASE_LIST, SEARCH, Clause
 
 AT = datetime(2026, 3, 1, 12, tzinfo=UTC)
@@ -64,10 +64,10 @@ def test_iso_time_without_a_zone_is_read_in_the_given_zone() -> None:
 @pytest.mark.parametrize(("value", "op", "age_s"), [("2w", ">", 1_209_600), ("now", "<", 0)])
 def test_weeks_and_now_work_in_searches_but_not_in_stock_lists(value: str, op: str, age_s: int) -> None:
     clause = Clause(field="seen", op="<", value=value)
-    check = check_of(clause, FieldKind.DATE, SEARCH, AT)
+    check = compile_clause(clause, FieldKind.DATE, SEARCH, AT)
     assert (check.op, check.wanted) == (op, (NOW - age_s,))
     with pytest.raises(DateError):
-        check_of(clause, FieldKind.DATE, DATABASE_LIST, AT)
+        compile_clause(clause, FieldKind.DATE, DATABASE_LIST, AT)
 
 
 @pytest.mark.parametrize(

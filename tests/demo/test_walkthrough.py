@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from garrison.demo import walkthrough
-from garrison.demo.command import verdict
+from garrison.demo.command import format_result
 from garrison.demo.stage import DemoStage
 from tests.support.own_network import own_network
 from tests.support.wait import until
@@ -25,7 +25,7 @@ def test_the_verdict_names_a_skipped_step(tmp_path: Path, monkeypatch: pytest.Mo
     monkeypatch.setattr(walkthrough, "NGINX_ROOTS", (tmp_path,))
     stage = DemoStage(tmp_path)
     walkthrough.Walkthrough(stage).balance()
-    assert verdict(None, stage.skipped).startswith(
+    assert format_result(None, stage.skipped).startswith(
         'INCOMPLETE: skipped "A load balancer in front" (it needs nginx'
     )
 

@@ -156,7 +156,9 @@ def record_at(record: Any, at: float) -> Any:
 
 
 @pytest.mark.parametrize("case", vector_cases())
-def test_every_vector_through_the_whole_server(case: dict[str, Any], tmp_path: Path) -> None:
+def test_every_test_vector_gets_its_expected_reply_from_the_server(
+    case: dict[str, Any], tmp_path: Path
+) -> None:
     async def scene() -> None:
         config = config_of(case)
         (tmp_path / "etc").mkdir()
@@ -187,7 +189,7 @@ def test_every_vector_through_the_whole_server(case: dict[str, Any], tmp_path: P
     asyncio.run(scene())
 
 
-def test_an_agent_gets_its_key_in_one_record_and_delivery_is_noted(
+def test_an_agent_gets_its_key_in_one_record_and_delivery_is_recorded(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scene() -> None:
@@ -309,7 +311,7 @@ async def drained(reader: asyncio.StreamReader) -> bytes:
         return b"reset"
 
 
-def test_a_crowd_of_silent_peers_keeps_nobody_out(tmp_path: Path) -> None:
+def test_many_silent_peers_do_not_block_enrollment(tmp_path: Path) -> None:
     async def scene() -> None:
         config = auth()
         async with running(Manager(tmp_path, config, max_silent=100, within_s=60.0)) as manager:
@@ -416,9 +418,7 @@ def test_a_fleet_that_enrolls_at_once_is_served_one_after_the_other(
     asyncio.run(scene())
 
 
-def test_a_crowd_that_begins_and_says_no_more_keeps_nobody_out(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_many_stalled_peers_do_not_block_enrollment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "CROWDED_S", 3.0)
 
     async def scene() -> None:
@@ -445,7 +445,7 @@ async def check_health(port: int, request: bytes) -> bytes:
         return await asyncio.wait_for(reader.read(), 60)
 
 
-def test_health_checks_tell_a_running_node_from_one_that_wants_agents(tmp_path: Path) -> None:
+def test_health_checks_distinguish_a_running_node_from_one_that_accepts_agents(tmp_path: Path) -> None:
     async def play() -> None:
         config = auth()
 

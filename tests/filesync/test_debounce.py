@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from garrison.filesync.debounce import EditDebouncer, by_group, group_of
+from garrison.filesync.debounce import EditDebouncer, digests_by_group, group_of
 from garrison.filesync.manifest import SharedItem
 
 
@@ -13,15 +13,15 @@ def tree(**groups: str) -> dict[str, SharedItem]:
     }
 
 
-def test_groups_of_paths() -> None:
+def test_a_path_is_mapped_to_its_group() -> None:
     assert group_of("etc/shared/web/sub/agent.conf") == "web"
     assert group_of("etc/shared/ar.conf") == group_of("etc/rules/web/x.xml") == group_of("") == ""
-    assert by_group(tree(web="a") | {"etc/shared/ar.conf": SharedItem(digest="b", size=1)}) == {
+    assert digests_by_group(tree(web="a") | {"etc/shared/ar.conf": SharedItem(digest="b", size=1)}) == {
         "web": {"etc/shared/web/agent.conf": "a"}
     }
 
 
-def test_a_folder_is_edited_until_it_was_quiet_for_the_whole_time() -> None:
+def test_a_folder_counts_as_edited_until_the_debounce_time_has_passed() -> None:
     settling = EditDebouncer(10.0)
     settling.scan(tree(web="a", db="a"), 0.0)
     assert not settling.is_edited("web"), "the first look finds everything at rest"
@@ -42,7 +42,7 @@ def test_a_new_and_a_deleted_folder_are_edited_too() -> None:
     assert not settling.is_edited("web")
 
 
-def test_a_folder_that_never_rests_is_taken_now_and_then() -> None:
+def test_a_constantly_edited_folder_is_published_periodically() -> None:
     settling = EditDebouncer(10.0)
     settling.scan(tree(web="0"), 0.0)
     taken = []
@@ -53,7 +53,7 @@ def test_a_folder_that_never_rests_is_taken_now_and_then() -> None:
     assert taken == [61, 122, 183]
 
 
-def test_what_the_node_wrote_is_no_edit() -> None:
+def test_a_write_by_the_node_itself_is_no_edit() -> None:
     settling = EditDebouncer(10.0)
     settling.scan(tree(web="a"), 0.0)
     settling.wrote(tree(web="b"))

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from garrison.core.errors import StoreError
-from garrison.filesync.local_store import LinkTarget, LocalStore, mount_kinds, why_refused
+from garrison.filesync.local_store import LinkTarget, LocalStore, parse_mount_types, refusal_reason
 
 GROUP = "etc/shared/web"
 
@@ -84,7 +84,7 @@ def test_links_of_an_operator_are_neither_replaced_nor_written_through(home: Pat
     assert (group / "agent.conf").is_symlink() and (group / "real.conf").read_text() == "mine"
 
 
-def test_a_file_that_is_no_file_is_named(home: Path) -> None:
+def test_a_non_regular_file_is_skipped_and_reported(home: Path) -> None:
     os.mkfifo(home / GROUP / "pipe")
     (home / GROUP / "x.swp").write_text("an editor's")
     (home / GROUP / ".hidden").write_text("nobody's")
@@ -119,10 +119,10 @@ HOST_MOUNTS = frozenset({1, 2})
         ),
     ],
 )
-def test_which_links_are_followed(target: LinkTarget, why: str) -> None:
-    assert why_refused(target, "/home/etc/shared", HOST_MOUNTS) == why
+def test_a_link_is_followed_or_refused_by_its_target(target: LinkTarget, why: str) -> None:
+    assert refusal_reason(target, "/home/etc/shared", HOST_MOUNTS) == why
 
 
-def test_kinds_of_mounts() -> None:
+def test_the_mount_table_is_parsed_into_filesystem_types() -> None:
     text = "24 1 0:22 / /proc rw,nosuid shared:5 - proc proc rw\n31 1 8:1 / / rw - ext4 /dev/a\\040b rw\n"
-    assert mount_kinds(text) == {24: "proc", 31: "ext4"}
+    assert parse_mount_types(text) == {24: "proc", 31: "ext4"}

@@ -7,7 +7,7 @@ import shutil
 from copy import deepcopy
 from pathlib import Path
 
-from garrison.coordination.table_id import TableCopy, decode_table_id, encode_table_id, renewed
+from garrison.coordination.table_id import TableCopy, decode_table_id, encode_table_id, renew_table_id
 from garrison.filesync import manifest
 from tests.filesync.test_sync import Node, at_rest, cluster, running
 from tests.support.clock import SeededEntropy
@@ -28,7 +28,7 @@ async def renew(hub: Hub, lost: list[TableCopy]) -> None:
     bucket = await hub.link("master").bucket("manifest")
     entry = await bucket.get(manifest.COMPLETE)
     assert entry is not None
-    table = renewed(decode_table_id(entry.value), lost, SeededEntropy(99))
+    table = renew_table_id(decode_table_id(entry.value), lost, SeededEntropy(99))
     await bucket.put(manifest.COMPLETE, encode_table_id(table))
 
 

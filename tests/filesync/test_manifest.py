@@ -17,8 +17,8 @@ from garrison.filesync.manifest import (
     decode_base,
     decode_item,
     encode_base,
-    kind_of,
-    plan,
+    plan_sync_steps,
+    shared_file_kind,
 )
 from garrison.filesync.versions import ChangeStamp, FileVersion, encode_version
 
@@ -50,7 +50,7 @@ CASES = [
 @pytest.mark.parametrize(("base", "local", "truth", "on_master", "elsewhere"), CASES)
 def test_each_case_has_one_step(base, local, truth, on_master, elsewhere) -> None:
     for is_master, step in ((True, on_master), (False, elsewhere)):
-        steps = plan(*trees(base, local, truth), is_master=is_master, is_complete=True)
+        steps = plan_sync_steps(*trees(base, local, truth), is_master=is_master, is_complete=True)
         assert steps == ([] if step is None else [step])
 
 
@@ -68,7 +68,7 @@ FIRST_CASES = [
 @pytest.mark.parametrize(("base", "local", "truth", "on_master", "elsewhere"), FIRST_CASES)
 def test_an_empty_manifest_deletes_nothing(base, local, truth, on_master, elsewhere) -> None:
     for is_master, step in ((True, on_master), (False, elsewhere)):
-        steps = plan(*trees(base, local, truth), is_master=is_master, is_complete=False)
+        steps = plan_sync_steps(*trees(base, local, truth), is_master=is_master, is_complete=False)
         assert steps == ([] if step is None else [step])
 
 
@@ -102,14 +102,14 @@ def test_an_empty_manifest_deletes_nothing(base, local, truth, on_master, elsewh
         ("", None),
     ],
 )
-def test_only_the_catalogue_is_shared(path: str, kind: str | None) -> None:
-    assert kind_of(path) == kind
+def test_only_listed_kinds_of_paths_are_shared(path: str, kind: str | None) -> None:
+    assert shared_file_kind(path) == kind
 
 
 @given(st.text())
 def test_no_path_leaves_its_folder(rest: str) -> None:
     path = "etc/shared/" + rest
-    if kind_of(path) is not None:
+    if shared_file_kind(path) is not None:
         assert all(part not in ("", ".", "..") and not part.startswith(".") for part in path.split("/"))
         assert "\x00" not in path and "\\" not in path
 

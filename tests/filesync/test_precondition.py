@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.filesync.precondition import ABSENT, PRESENT, is_met, wanted_by
+from garrison.filesync.precondition import ABSENT, PRESENT, is_met, parse_precondition
 
 ONE, TWO = "1" * 64, "a" * 64
 
@@ -25,10 +25,12 @@ ONE, TWO = "1" * 64, "a" * 64
         ({"if-match": f'"{ABSENT}", "{PRESENT}", "*", "-"'}, set()),
     ],
 )
-def test_which_files_may_be_changed(headers: dict[str, str], met_by: set[str | None]) -> None:
-    assert {each for each in (ONE, TWO, None) if is_met(wanted_by(headers), each)} == met_by
+def test_a_precondition_is_met_only_by_matching_files(
+    headers: dict[str, str], met_by: set[str | None]
+) -> None:
+    assert {each for each in (ONE, TWO, None) if is_met(parse_precondition(headers), each)} == met_by
 
 
-def test_nonsense_is_told() -> None:
+def test_an_invalid_precondition_header_is_refused() -> None:
     with pytest.raises(ValueError, match="If-None-Match"):
-        wanted_by({"if-none-match": f'"{ONE}"'})
+        parse_precondition({"if-none-match": f'"{ONE}"'})

@@ -15,7 +15,7 @@ import pytest
 from garrison.core.errors import CoordinationError, Refused
 from garrison.core.tasks import Stop, start
 from garrison.filesync import change_store, manifest, precondition, versions
-from garrison.filesync.local_store import item_of
+from garrison.filesync.local_store import to_shared_item
 from garrison.filesync.manifest import Step
 from garrison.filesync.sync import SharedFiles
 from garrison.filesync.versions import ChangeStamp, FileVersion, encode_version
@@ -78,7 +78,7 @@ async def at_rest(master: Node) -> None:
     await master.files.round()
 
 
-def test_a_worker_gets_what_the_master_has_and_hears_of_it(tmp_path: Path) -> None:
+def test_a_worker_gets_the_files_of_the_master_and_is_notified(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         worker.write("etc/rules/old.xml", "only here")
@@ -131,7 +131,7 @@ def test_a_file_that_comes_back_while_it_is_deleted_here_stays_in_the_cluster(
     asyncio.run(scene())
 
 
-def test_an_edit_on_the_master_travels_and_one_on_a_worker_is_put_back(
+def test_an_edit_on_the_master_is_replicated_and_one_on_a_worker_is_reverted(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scene() -> None:
@@ -151,7 +151,7 @@ def test_an_edit_on_the_master_travels_and_one_on_a_worker_is_put_back(
     asyncio.run(scene())
 
 
-def test_what_was_edited_while_the_engine_was_away_catches_up(tmp_path: Path) -> None:
+def test_edits_made_while_nats_was_unavailable_are_synchronized_later(tmp_path: Path) -> None:
     async def scene() -> None:
         hub, master, worker = cluster(tmp_path)
         async with running(master, worker):
@@ -169,7 +169,7 @@ def test_what_was_edited_while_the_engine_was_away_catches_up(tmp_path: Path) ->
     asyncio.run(scene())
 
 
-def test_what_a_former_master_had_on_its_way_does_not_cover_the_next_ones(tmp_path: Path) -> None:
+def test_a_late_write_of_a_former_master_does_not_overwrite_the_new_master(tmp_path: Path) -> None:
     """It stops between its look at the lease and the write; meanwhile another master changes the same file."""
 
     async def scene() -> None:
@@ -206,7 +206,7 @@ def test_what_a_former_master_had_on_its_way_does_not_cover_the_next_ones(tmp_pa
     asyncio.run(scene())
 
 
-def test_a_node_is_settled_when_it_has_all_files_and_not_those_of_the_first_round(tmp_path: Path) -> None:
+def test_a_node_is_in_sync_only_with_all_files_not_just_the_first_round(tmp_path: Path) -> None:
     """The rest of the list becomes known while the first file is still under way."""
 
     async def scene() -> None:
@@ -215,7 +215,9 @@ def test_a_node_is_settled_when_it_has_all_files_and_not_those_of_the_first_roun
 
         async def publish(path: str, content: bytes) -> None:
             await store.put(content)
-            await table.put(path, encode_version(FileVersion(item=item_of(content), stamp=ChangeStamp())))
+            await table.put(
+                path, encode_version(FileVersion(item=to_shared_item(content), stamp=ChangeStamp()))
+            )
 
         await publish("etc/authd.pass", b"secret\n")
         worker = Node(hub, tmp_path, "worker", lambda: False)
@@ -242,7 +244,7 @@ def test_a_node_is_settled_when_it_has_all_files_and_not_those_of_the_first_roun
     asyncio.run(scene())
 
 
-def test_a_new_home_that_becomes_master_does_not_undo_the_truth(tmp_path: Path) -> None:
+def test_a_new_home_that_becomes_master_does_not_overwrite_cluster_files(tmp_path: Path) -> None:
     async def scene() -> None:
         hub, master, worker = cluster(tmp_path)
         async with running(master, worker):
@@ -309,7 +311,7 @@ def test_a_folder_made_by_hand_is_a_group(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_of_two_who_saw_the_same_file_one_may_change_it(
+def test_only_one_of_two_concurrent_edits_of_a_file_succeeds(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(change_store, "PUBLISHED_WITHIN_S", 1e9)
@@ -349,7 +351,7 @@ def test_of_two_who_saw_the_same_file_one_may_change_it(
     asyncio.run(scene())
 
 
-def test_what_a_file_held_before_stays_known_with_who_put_it_there(
+def test_former_versions_of_a_file_are_kept_with_their_authors(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(change_store, "PUBLISHED_WITHIN_S", 1e9)
@@ -437,7 +439,7 @@ def test_a_worker_waits_for_a_change_that_its_caller_made(tmp_path: Path) -> Non
         async with running(master, worker):
             digest = await worker.files.changes.put_content(content)
             changing = start(master.files.changes.change_file(path, digest), name="change")
-            await worker.files.until_here(path, lambda here: here == digest)
+            await worker.files.wait_for_file(path, lambda here: here == digest)
             assert worker.files.group_store.contents_of("default")["agent.conf"] == content
             await changing
 

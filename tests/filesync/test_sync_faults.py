@@ -13,7 +13,7 @@ from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 
-def test_a_folder_that_cannot_be_written_holds_back_no_other(
+def test_an_unwritable_folder_does_not_block_other_folders(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scene() -> None:
@@ -37,7 +37,7 @@ def test_a_folder_that_cannot_be_written_holds_back_no_other(
     asyncio.run(scene())
 
 
-def test_a_group_folder_that_leads_elsewhere_does_not_end_the_master(tmp_path: Path) -> None:
+def test_a_group_folder_that_links_outside_does_not_crash_the_master(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         outside = tmp_path / "outside"
@@ -55,7 +55,7 @@ def test_a_group_folder_that_leads_elsewhere_does_not_end_the_master(tmp_path: P
     asyncio.run(scene())
 
 
-def test_a_file_that_cannot_be_read_now_was_not_deleted(tmp_path: Path) -> None:
+def test_a_temporarily_unreadable_file_is_not_treated_as_deleted(tmp_path: Path) -> None:
     """A volume that is not mounted leaves links that lead nowhere."""
 
     async def scene() -> None:
@@ -138,7 +138,7 @@ def test_the_files_of_a_group_reach_agents_as_one_version(tmp_path: Path) -> Non
     asyncio.run(scene())
 
 
-def test_a_version_whose_end_never_comes_is_taken_after_a_while(tmp_path: Path) -> None:
+def test_an_incomplete_version_is_applied_after_a_timeout(tmp_path: Path) -> None:
     """A master of an older release does not write it."""
 
     async def scene() -> None:
@@ -159,7 +159,7 @@ def test_a_version_whose_end_never_comes_is_taken_after_a_while(tmp_path: Path) 
     asyncio.run(scene())
 
 
-def test_a_master_that_ends_publishes_what_was_just_edited(tmp_path: Path) -> None:
+def test_a_stopping_master_publishes_pending_edits(tmp_path: Path) -> None:
     async def scene() -> None:
         _, master, worker = cluster(tmp_path)
         async with running(master, worker):

@@ -13,12 +13,12 @@ from garrison.filesync.versions import (
     MAX_KEPT,
     ChangeStamp,
     FileVersion,
+    append_version,
     decode_version,
     decode_versions,
     encode_version,
     encode_versions,
-    surplus,
-    with_former,
+    paths_to_prune,
 )
 
 MIB = 1 << 20
@@ -31,23 +31,23 @@ def version(number: int, size: int = 1) -> FileVersion:
     )
 
 
-def test_the_newest_are_kept_in_number_and_size() -> None:
+def test_the_newest_versions_are_kept_within_count_and_size_limits() -> None:
     kept: tuple[FileVersion, ...] = ()
     for number in range(MAX_KEPT + 5):
-        kept = with_former(kept, version(number))
+        kept = append_version(kept, version(number))
     assert [each.stamp.at for each in kept] == list(range(5, MAX_KEPT + 5))
-    kept = with_former(kept, version(90, 30 * MIB))
-    kept = with_former(kept, version(91, 30 * MIB))
-    kept = with_former(kept, version(92, 30 * MIB))
+    kept = append_version(kept, version(90, 30 * MIB))
+    kept = append_version(kept, version(91, 30 * MIB))
+    kept = append_version(kept, version(92, 30 * MIB))
     assert [each.stamp.at for each in kept] == [91, 92]
 
 
-def test_of_deleted_files_those_that_went_last_are_kept() -> None:
+def test_versions_of_the_most_recently_deleted_files_are_kept() -> None:
     every = {f"etc/rules/{number}.xml": (version(number),) for number in range(MAX_GONE + 3)}
-    assert surplus(every, ["etc/rules/0.xml"]) == ["etc/rules/2.xml", "etc/rules/1.xml"]
+    assert paths_to_prune(every, ["etc/rules/0.xml"]) == ["etc/rules/2.xml", "etc/rules/1.xml"]
 
 
-def test_entries_come_back() -> None:
+def test_version_entries_round_trip() -> None:
     both = (version(1), version(2))
     assert decode_versions(encode_versions(both)) == both
     assert decode_version(encode_version(both[0])) == both[0]
@@ -67,6 +67,6 @@ def test_any_entry_is_versions_or_an_error(value: bytes) -> None:
 @pytest.mark.parametrize(
     "more", ['"at": "now"', '"at": true', '"who": 7', '"node": "%s"' % ("n" * 129), '"at": NaN']
 )
-def test_a_stamp_of_another_form_is_refused(more: str) -> None:
+def test_a_malformed_change_stamp_is_refused(more: str) -> None:
     with pytest.raises(PeerError):
         decode_version(f'{{"digest": "{"a" * 64}", "size": 3, {more}}}'.encode())

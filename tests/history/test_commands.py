@@ -11,7 +11,7 @@ from garrison.cli.main import main
 from garrison.config.home import Home
 from garrison.config.masked import masked_configuration
 from garrison.config.model import RetentionConfig
-from garrison.config.protected import refused_settings
+from garrison.config.protected import check_protected_settings
 from garrison.config.reader import load_manager
 from garrison.config.xml import decode_xml
 from garrison.core.errors import ConfigError
@@ -78,7 +78,9 @@ def test_the_documented_configuration_is_read_and_its_keys_are_secret(tmp_path: 
         RetentionConfig(max_age_s=30 * 86400, max_bytes=50 << 30),
         ("m2",),
     )
-    [refusal] = refused_settings(decode_xml(home.conf.read_text(), "").children[0].children, "an upload")
+    [refusal] = check_protected_settings(
+        decode_xml(home.conf.read_text(), "").children[0].children, "an upload"
+    )
     assert refusal.found == "<s3> of <history> names another bucket"
     assert config.bucket and config.bucket.secret_key not in repr(config) + masked_configuration(
         home.conf.read_text()

@@ -22,7 +22,7 @@ from garrison.history.copies import service
 from garrison.history.copies.bucket_client import download, upload
 from garrison.history.copies.service import HistoryCopies, ReadSegment
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.seal_store import merge
+from garrison.history.seal_store import merge_segments
 from tests.history.search.written import NOON
 from tests.history.written import seal_all, times_of, write_alerts
 from tests.support.ports import free_ports
@@ -64,7 +64,7 @@ def test_a_copy_follows_merges_and_survives_its_node(
     )
     for change, files in (
         (list, 2),
-        (lambda: merge(own, sorted(own.segments())), 1),
+        (lambda: merge_segments(own, sorted(own.segments())), 1),
         (lambda: shutil.rmtree(own.path), 1),
     ):
         change()
@@ -119,7 +119,7 @@ def test_a_bucket_repairs_and_restores_a_history(
     asyncio.run(wrong.round())
     assert "s3://history/site/: SignatureDoesNotMatch" in wrong.problems[0]
     upload(own.logs, bucket, "m1")
-    merge(own, sorted(own.segments()))
+    merge_segments(own, sorted(own.segments()))
     upload(own.logs, bucket, "m1")
     [segment] = own.segments()
     assert [each.name for each in (tmp_path / "s3/history/site/m1/alerts").glob("*/*")] == [segment.name]

@@ -10,7 +10,9 @@ import pytest
 from garrison.history.database import HistoryDatabase
 
 
-def test_a_python_without_files_in_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lines_reach_the_database_without_memfd_support(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.delattr("os.memfd_create", raising=False)
     with closing(HistoryDatabase(tmp_path)) as engine:
         engine.add(b'{"level":5}')

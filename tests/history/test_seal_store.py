@@ -14,8 +14,8 @@ from garrison.config.model import HistoryConfig
 from garrison.core.errors import StoreError
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.reader import HistoryReader
-from garrison.history.seal_store import merge
-from garrison.history.upkeep_store import tidy
+from garrison.history.seal_store import merge_segments
+from garrison.history.upkeep_store import delete_obsolete_files
 from tests.history.search.test_search_process import HOSTILE
 from tests.history.search.written import NOON, alert, file_of, lines_of
 from tests.history.written import arrived, seal_all, spool, times_of, write_alerts
@@ -31,7 +31,7 @@ def test_events_come_back_as_they_arrived(tmp_path: Path) -> None:
         spool(logs, part)
         seal_all(logs)
     folder = SegmentFolder(logs, "events")
-    merge(folder, sorted(folder.segments()))
+    merge_segments(folder, sorted(folder.segments()))
     spool(logs, events[20:])
     arrivals = [arrival for arrival, _ in events]
     with HistoryReader(logs, "events", NOON, NOON + 9) as reader:
@@ -55,7 +55,7 @@ def test_alerts_and_events_have_the_same_columns(tmp_path: Path) -> None:
             ]
 
 
-def test_odd_fields_change_no_column_and_late_values_are_kept(tmp_path: Path) -> None:
+def test_unusual_fields_change_no_column_and_late_values_are_kept(tmp_path: Path) -> None:
     head = b'{"timestamp":"2026-11-25T13:00:00.000+0100"'
     odd = [
         b'"data":' + json.dumps({f"f{number}": number for number in range(10_000)}).encode(),
@@ -102,7 +102,7 @@ print(*seal_due(Path(sys.argv[1]), {NOW_MS + 86_400_000}, 1))"""
     assert done.returncode == -9 or b"File too large" in done.stdout, done
     assert times_of(tmp_path) == [NOON, NOON + 1]
     seal_all(tmp_path)
-    tidy(tmp_path, HistoryConfig(), NOW_MS)
+    delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
     path.unlink()
     assert times_of(tmp_path) == [NOON, NOON + 1]
     assert sum(each.records for each in SegmentFolder(tmp_path, "alerts").segments()) == 2
@@ -121,7 +121,7 @@ def test_a_damaged_segment_is_named_and_made_again_and_foreign_files_stay(tmp_pa
         assert reader.count() == 1 and segment.name in reader.faults[0]
     assert times_of(tmp_path) == [NOON, NOON + 1]
     assert seal_all(tmp_path) == [segment]
-    tidy(tmp_path, HistoryConfig(), NOW_MS)
+    delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
     assert all(each.exists() for each in foreign) and not list(tmp_path.rglob("*.damaged"))
 
 
@@ -131,10 +131,10 @@ def test_a_merge_does_not_disturb_a_reader(tmp_path: Path) -> None:
         seal_all(tmp_path)
     folder = SegmentFolder(tmp_path, "alerts")
     with HistoryReader(tmp_path, "alerts", NOON, NOON + 9) as reader:
-        merge(folder, sorted(folder.segments()))
-        tidy(tmp_path, HistoryConfig(), NOW_MS)
+        merge_segments(folder, sorted(folder.segments()))
+        delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
         assert (reader.count(), reader.faults) == (2, [])
-    tidy(tmp_path, HistoryConfig(), NOW_MS)
+    delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
     assert [each.records for each in folder.segments()] == [2]
 
 

@@ -14,10 +14,10 @@ from garrison.core.clock import SystemClock
 from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder
 from garrison.history.keeper import HistoryKeeper
 from garrison.history.reader import HistoryReader
-from garrison.history.retention import StoredFile, expired
+from garrison.history.retention import StoredFile, find_expired_files
 from garrison.history.segments import DAY_MS, GONE, Kind
-from garrison.history.source_logs import log_paths
-from garrison.history.upkeep_store import own_surveys, tidy
+from garrison.history.source_logs import list_log_paths
+from garrison.history.upkeep_store import delete_obsolete_files, survey_local_folders
 from tests.history.search.written import NOON, alert
 from tests.history.written import arrived, seal_all, spool, times_of, write_alerts
 
@@ -33,7 +33,7 @@ def test_each_limit_deletes_the_oldest_files() -> None:
         stored("alerts", days) for days in (1, 25, 40)
     ]
     config = HistoryConfig(alerts=RetentionConfig(max_age_s=365 * 86400, max_bytes=200))
-    assert expired(files, config, NOW_MS, 2000) == {
+    assert find_expired_files(files, config, NOW_MS, 2000) == {
         stored("events", 31): "<events><max_age>",
         stored("alerts", 40): "<alerts><max_size>",
         stored("events", 20): "<max_disk_percent>",
@@ -43,7 +43,7 @@ def test_each_limit_deletes_the_oldest_files() -> None:
 @pytest.mark.parametrize("days", [365, -365])
 def test_a_clock_that_jumps_by_a_year_deletes_nothing(days: int) -> None:
     files = [stored("events", age) for age in (0, 10, 29, -days)]
-    assert not expired(files, HistoryConfig(), NOW_MS + days * DAY_MS + 1000, 1 << 40)
+    assert not find_expired_files(files, HistoryConfig(), NOW_MS + days * DAY_MS + 1000, 1 << 40)
 
 
 def test_deleted_alerts_are_logged_and_not_sealed_again(
@@ -54,8 +54,8 @@ def test_deleted_alerts_are_logged_and_not_sealed_again(
     seal_all(tmp_path)
     config = HistoryConfig(alerts=RetentionConfig(max_age_s=86400))
     with caplog.at_level(logging.INFO):
-        tidy(tmp_path, config, NOW_MS)
-        tidy(tmp_path, config, NOW_MS)
+        delete_obsolete_files(tmp_path, config, NOW_MS)
+        delete_obsolete_files(tmp_path, config, NOW_MS)
     [line] = caplog.messages
     assert "alerts from 2026-11-22T12:00:00Z" in line and "<history><alerts><max_age>" in line
     assert old.exists() and not seal_all(tmp_path) and times_of(tmp_path) == [NOON]
@@ -63,22 +63,24 @@ def test_deleted_alerts_are_logged_and_not_sealed_again(
 
 def test_the_open_spool_waits_for_its_time_and_is_never_deleted(tmp_path: Path) -> None:
     spool(tmp_path, [arrived(alert(NOON))])
-    [(_, path)] = log_paths(tmp_path, "events")
+    [(_, path)] = list_log_paths(tmp_path, "events")
     (tmp_path / "history/spool/events.json").hardlink_to(path)
-    assert [len(own_surveys(tmp_path, NOW_MS + ms)[1].due(60)) for ms in (59_000, 60_000, -DAY_MS)] == [
+    assert [
+        len(survey_local_folders(tmp_path, NOW_MS + ms)[1].due(60)) for ms in (59_000, 60_000, -DAY_MS)
+    ] == [
         0,
         1,
         1,
     ]
     seal_all(tmp_path)
-    tidy(tmp_path, HistoryConfig(), NOW_MS + DAY_MS)
+    delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS + DAY_MS)
     assert path.exists()
 
 
-def test_a_round_seals_a_closed_spool_deletes_it_and_finds_a_changed_byte(tmp_path: Path) -> None:
+def test_upkeep_seals_and_deletes_a_closed_spool_and_detects_corruption(tmp_path: Path) -> None:
     at = int(SystemClock().now().timestamp()) - 600
     spool(tmp_path, [arrived(alert(at))])
-    [(_, path)] = log_paths(tmp_path, "events")
+    [(_, path)] = list_log_paths(tmp_path, "events")
     os.utime(path, (at, at))
     keeper = HistoryKeeper(tmp_path, HistoryConfig(), SystemClock())
     asyncio.run(keeper.round())
@@ -92,12 +94,12 @@ def test_a_round_seals_a_closed_spool_deletes_it_and_finds_a_changed_byte(tmp_pa
 
 def test_a_long_reader_keeps_only_the_spool_files_that_it_knows(tmp_path: Path) -> None:
     spool(tmp_path, [arrived(alert(NOON - 86400))])
-    known = log_paths(tmp_path, "events")
+    known = list_log_paths(tmp_path, "events")
     with HistoryReader(tmp_path, "events", 0, NOON) as reader:
         spool(tmp_path, [arrived(alert(NOON))])
         seal_all(tmp_path)
-        tidy(tmp_path, HistoryConfig(), NOW_MS)
-        assert (log_paths(tmp_path, "events"), reader.count(), reader.faults) == (known, 1, [])
+        delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
+        assert (list_log_paths(tmp_path, "events"), reader.count(), reader.faults) == (known, 1, [])
 
 
 def with_every_kind_of_file(logs: Path) -> SegmentFolder:
@@ -123,7 +125,7 @@ def test_only_parquet_files_lie_among_the_segments_also_after_an_upgrade(tmp_pat
     for note in list(folder.notes.glob("*/*")):
         note.rename(folder.path / note.relative_to(folder.notes))  # the places of version 0.3.0
     assert sorted(folder.segments()) == segments and folder.words(segments[-1])
-    tidy(tmp_path, HistoryConfig(), round(NOON * 1000))
+    delete_obsolete_files(tmp_path, HistoryConfig(), round(NOON * 1000))
     assert suffixes(folder.path) == [".parquet"]
     assert sorted(folder.segments()) == segments and folder.words(segments[-1])
 
@@ -149,7 +151,9 @@ def spanning(first_days: float, last_days: float) -> StoredFile:
 )
 def test_a_file_expires_with_its_newest_record(ages: list[tuple[float, float]], deleted: list[int]) -> None:
     files = [spanning(*each) for each in ages]
-    assert list(expired(files, HistoryConfig(), NOW_MS, 1 << 40)) == [files[number] for number in deleted]
+    assert list(find_expired_files(files, HistoryConfig(), NOW_MS, 1 << 40)) == [
+        files[number] for number in deleted
+    ]
 
 
 @pytest.mark.parametrize(("alerts", "events", "kept"), [(1, 12, (1, 9)), (12, 1, (9, 1)), (8, 8, (5, 5))])
@@ -159,7 +163,7 @@ def test_each_kind_gets_half_of_the_disk_and_all_that_the_other_leaves(
     files = [stored("alerts", day) for day in range(alerts)] + [
         stored("events", day) for day in range(events)
     ]
-    gone = expired(files, HistoryConfig(max_disk_percent=50), NOW_MS, 2000)
+    gone = find_expired_files(files, HistoryConfig(max_disk_percent=50), NOW_MS, 2000)
     assert (
         tuple(sum(each.kind == kind and each not in gone for each in files) for kind in ("alerts", "events"))
         == kept
@@ -173,14 +177,14 @@ def test_a_segment_stays_until_its_last_alert_expires_and_the_log_names_the_span
         write_alerts(tmp_path, NOON - days * 86400 - 60, NOON - days * 86400 + 60)
     seal_all(tmp_path)
     with caplog.at_level(logging.INFO):
-        tidy(tmp_path, HistoryConfig(alerts=RetentionConfig(max_age_s=86400)), NOW_MS)
+        delete_obsolete_files(tmp_path, HistoryConfig(alerts=RetentionConfig(max_age_s=86400)), NOW_MS)
     assert times_of(tmp_path) == [NOON - 86460, NOON - 86340]
     assert "from 2026-11-22T11:59:00Z to 2026-11-23T12:01:00Z" in caplog.text
 
 
 def old_spool(logs: Path, at: float) -> Path:
     spool(logs, [arrived(alert(at))])
-    path = log_paths(logs, "events")[-1][1]
+    path = list_log_paths(logs, "events")[-1][1]
     os.utime(path, (at, at))
     return path
 
@@ -189,10 +193,10 @@ def test_a_sealed_spool_file_stays_while_it_is_fresh_or_one_segment_is_damaged(t
     for at in (NOON - 1, NOON):
         path = old_spool(tmp_path, at)
         newest = seal_all(tmp_path)[0]
-    tidy(tmp_path, HistoryConfig(), NOW_MS + 1000)
+    delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS + 1000)
     assert path.exists()
     SegmentFolder(tmp_path, "events").file_of(newest).write_bytes(b"damaged")
-    tidy(tmp_path, HistoryConfig(), NOW_MS + DAY_MS)
+    delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS + DAY_MS)
     assert path.exists()
 
 
@@ -200,7 +204,7 @@ def test_unsealed_events_expire_but_unsealed_alerts_do_not(tmp_path: Path) -> No
     events, alerts = old_spool(tmp_path, NOON - 2 * 86400), write_alerts(tmp_path, NOON - 2 * 86400)
     os.utime(alerts, (NOON - 2 * 86400,) * 2)
     limit = RetentionConfig(max_age_s=86400)
-    tidy(tmp_path, HistoryConfig(alerts=limit, events=limit), NOW_MS)
+    delete_obsolete_files(tmp_path, HistoryConfig(alerts=limit, events=limit), NOW_MS)
     assert (events.exists(), alerts.exists()) == (False, True)
 
 
@@ -209,13 +213,13 @@ def test_the_folder_of_an_export_is_deleted_after_a_day(tmp_path: Path) -> None:
     for hours, folder in folders.items():
         folder.mkdir(parents=True)
         os.utime(folder, (NOON - hours * 3600,) * 2)
-    tidy(tmp_path, HistoryConfig(), NOW_MS)
+    delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
     assert [folder.exists() for folder in folders.values()] == [True, False]
 
 
-def test_the_mark_of_a_deleted_segment_goes_with_its_log_file(tmp_path: Path) -> None:
+def test_the_marker_of_a_deleted_segment_is_removed_with_its_log_file(tmp_path: Path) -> None:
     path, folder = write_alerts(tmp_path, NOON), SegmentFolder(tmp_path, "alerts")
     folder.mark(*seal_all(tmp_path), GONE)
     path.unlink()
-    tidy(tmp_path, HistoryConfig(), NOW_MS)
+    delete_obsolete_files(tmp_path, HistoryConfig(), NOW_MS)
     assert folder.segments() == []

@@ -12,15 +12,15 @@ from garrison.alerts.rotation import EVENT_SPOOL, DayFile
 from garrison.analysis.event import Arrival, Verdict
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.reader import HistoryReader
-from garrison.history.seal_store import seal
+from garrison.history.seal_store import seal_log_file
 from garrison.history.segments import KINDS, Kind, Segment
-from garrison.history.source_logs import log_paths, read_log
+from garrison.history.source_logs import list_log_paths, read_log_info
 from tests.history.search.written import CONTEXT, alert, file_of, lines_of
 
 
 def spool(logs: Path, events: Iterable[tuple[Arrival, Verdict]]) -> None:
     """Append events to the spool files of their days."""
-    lines = SpoolLines(CONTEXT, sum(path.stat().st_size for _, path in log_paths(logs, "events")))
+    lines = SpoolLines(CONTEXT, sum(path.stat().st_size for _, path in list_log_paths(logs, "events")))
     for event in events:
         path = logs / DayFile(stream=EVENT_SPOOL, day=date.fromtimestamp(event[0].at)).path
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -44,9 +44,11 @@ def write_alerts(logs: Path, *times: float, **more: Any) -> Path:
 def seal_all(logs: Path) -> list[Segment]:
     """Seal every open range, and return the new segments."""
     files = [
-        (SegmentFolder(logs, kind), read_log(path)) for kind in KINDS for _, path in log_paths(logs, kind)
+        (SegmentFolder(logs, kind), read_log_info(path))
+        for kind in KINDS
+        for _, path in list_log_paths(logs, kind)
     ]
-    return [segment for folder, file in files for segment in seal(folder, file)]
+    return [segment for folder, file in files for segment in seal_log_file(folder, file)]
 
 
 def times_of(logs: Path, kind: Kind = "alerts", owner: str = "") -> list[float]:

@@ -11,7 +11,7 @@ from typing import Any, Self
 
 from garrison.hosts import tables
 from garrison.hosts.reader import HostReader, read_hosts
-from garrison.hosts.schema import moment_of, store_path
+from garrison.hosts.schema import store_path, to_timestamp_us
 from garrison.hosts.store.batch import BatchOutcome, HostBatch
 from garrison.hosts.store.store import HostWriter
 from garrison.hosts.store.upkeep_store import open_store
@@ -73,7 +73,7 @@ class HostLab:
     def apply(self, at: datetime | None = None, **members: Any) -> BatchOutcome:
         """Apply a `HostBatch` with these members, such as `erased=[1]`."""
         before = self.writer.position
-        moment = moment_of(at) if at else before.moment or moment_of(START)
+        moment = to_timestamp_us(at) if at else before.moment or to_timestamp_us(START)
         outcome = self.writer.apply(HostBatch("lab", before.sequence + 1, moment, **members))
         self.writer.commit("lab", before.sequence + 1)
         return outcome

@@ -88,7 +88,7 @@ def test_recorded_assessments_have_the_agents_hash_after_each_dump(lab: HostLab)
     assert lab.column(1, tables.SCA_CHECKS, "id") == [90001, 90002]
 
 
-def test_a_recorded_finding_outlives_later_scans(lab: HostLab) -> None:
+def test_a_recorded_finding_survives_later_scans(lab: HostLab) -> None:
     lab.send(1, *recorded("rootcheck"))
     with lab.read() as hosts:
         (finding,), facts = hosts.rows(tables.ROOTCHECK), hosts.facts(tables.ROOTCHECK, 1)
@@ -105,7 +105,7 @@ def test_the_analysis_counts_no_valid_message_as_undecoded() -> None:
     assert analyzer.state.modules.refusal == ""
 
 
-def test_lost_and_doubled_messages_end_equal(lab: HostLab) -> None:
+def test_states_converge_despite_lost_and_duplicated_messages(lab: HostLab) -> None:
     for seed in range(25):
         lossy.play(lab, seed)
 

@@ -11,7 +11,7 @@ import pytest
 
 from garrison.core.errors import PeerError
 from garrison.hosts import tables
-from garrison.hosts.schema import moment_of, time_of
+from garrison.hosts.schema import from_timestamp_us, to_timestamp_us
 from garrison.hosts.store import budget
 from garrison.hosts.store.batch import HostBatch, decode_host_batch, encode_host_batch
 from garrison.hosts.tables import FILES, PACKAGES, PROCESSES
@@ -58,7 +58,7 @@ def test_a_partial_change_keeps_the_other_columns_or_asks_for_them(lab: HostLab)
         ]
 
 
-def test_the_registry_before_and_after_4_6(lab: HostLab) -> None:
+def test_registry_messages_from_before_and_after_4_6_are_stored(lab: HostLab) -> None:
     entry: dict[str, Any] = {"path": "HKLM\\a:b", "arch": "[x64]"}
     lab.put(1, tables.OLD_REGISTRY, type="registry_value", value_name="v", **entry)
     with lab.read() as hosts:
@@ -84,7 +84,7 @@ def test_names_times_and_keys_of_an_agent_are_only_its_own_data(lab: HostLab) ->
     lab.delete(1, PACKAGES, item_id="k", scan_time="1970/01/01 00:00:00")
     with lab.read() as hosts:
         assert [(row.agent, row.checksum) for row in hosts.rows(PACKAGES, name=name)] == [(2, "aa")]
-        assert time_of(hosts.moment) - START < timedelta(seconds=1)
+        assert from_timestamp_us(hosts.moment) - START < timedelta(seconds=1)
 
 
 def mutations(value: Any) -> Iterator[Any]:
@@ -136,7 +136,7 @@ def test_any_value_in_any_member_is_stored_or_refused_with_a_reason(lab: HostLab
             )
 
 
-def test_an_agent_beyond_its_rows_is_not_asked_for_more(
+def test_an_agent_at_its_row_limit_is_not_asked_for_more(
     lab: HostLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(budget, "MAX_ROWS", 5)
@@ -178,12 +178,14 @@ def test_a_repeated_batch_is_applied_once(lab: HostLab) -> None:
 
 
 def test_a_node_with_a_clock_in_the_future_does_not_advance_the_store(lab: HostLab) -> None:
-    lab.writer.apply(HostBatch(moment=moment_of(START.replace(year=2099))), taken=moment_of(START))
+    lab.writer.apply(
+        HostBatch(moment=to_timestamp_us(START.replace(year=2099))), taken=to_timestamp_us(START)
+    )
     lab.writer.commit("lab", 1)
-    assert time_of(lab.writer.position.moment) == START + timedelta(minutes=5)
+    assert from_timestamp_us(lab.writer.position.moment) == START + timedelta(minutes=5)
 
 
-def test_other_entries_are_no_batches() -> None:
+def test_a_malformed_log_entry_is_refused_as_a_batch() -> None:
     lists = [(1, "1", b"")], [(1, "5", bytes(1 << 20))], [(1, "5", bytes(60_000))] * 99, [(-1, "5", b"")]
     for entry in (b"", b"\1x", b"\2", *(encode_host_batch(HostBatch(messages=each)) for each in lists)):
         with pytest.raises(PeerError):

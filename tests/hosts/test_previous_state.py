@@ -14,7 +14,7 @@ from tests.hosts.lab import START, HostLab
 STORED_AFTER = timedelta(milliseconds=1)
 
 
-def test_results_follow_an_agent_there_and_back(lab: HostLab) -> None:
+def test_results_follow_an_agent_to_another_node_and_back(lab: HostLab) -> None:
     a, b, former = (
         Results(FirstSeenLines(MemoryTable())),
         Results(FirstSeenLines(MemoryTable())),

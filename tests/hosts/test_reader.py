@@ -10,7 +10,7 @@ import pytest
 
 from garrison.core.errors import StoreError
 from garrison.hosts.reader import read_hosts
-from garrison.hosts.schema import moment_of, time_of
+from garrison.hosts.schema import from_timestamp_us, to_timestamp_us
 from garrison.hosts.store.upkeep_store import PRUNE_STEPS, open_store
 from garrison.hosts.tables import FILES, PACKAGES, PROCESSES, TABLES
 from tests.hosts.lab import START, HostLab
@@ -33,25 +33,32 @@ def lab(tmp_path: Path) -> Iterator[HostLab]:
         yield lab
 
 
-def test_rows_are_valid_from_their_moment_to_before_the_next(lab: HostLab) -> None:
+def test_a_row_is_valid_from_its_timestamp_until_the_next_version(lab: HostLab) -> None:
     with lab.read() as hosts:
-        for as_of, sizes in ((None, [2]), (moment_of(day(4)), [2]), (moment_of(day(4)) - 1, [1]), (5, [])):
+        for as_of, sizes in (
+            (None, [2]),
+            (to_timestamp_us(day(4)), [2]),
+            (to_timestamp_us(day(4)) - 1, [1]),
+            (5, []),
+        ):
             assert [row.cells["size"] for row in hosts.rows(FILES, [1], as_of)] == sizes
             ids = hosts.content_ids(FILES, 1, as_of)
             assert [each.cells["size"] for each in hosts.contents(FILES, ids)] == sizes
         first, second = hosts.versions(FILES, 1, path="/etc/hosts")
-        assert (first.until, time_of(second.since), second.changes) == (second.since, day(4), 2)
+        assert (first.until, from_timestamp_us(second.since), second.changes) == (second.since, day(4), 2)
         assert list(hosts.rows(FILES, [])) == []
 
 
-def test_equal_rows_have_one_content_that_leads_to_their_hosts(lab: HostLab) -> None:
+def test_equal_rows_share_one_content_that_lists_their_hosts(lab: HostLab) -> None:
     with lab.read() as hosts:
         for table, (old,) in (
             (PACKAGES, hosts.contents(PACKAGES, version="5.6.1")),
             (FILES, hosts.contents(FILES, size=1)),
         ):
             assert (old.held, [each.agent for each in hosts.holders(table, [old.id])]) == (1, [2])
-            assert sorted(each.agent for each in hosts.holders(table, [old.id], as_of=moment_of(day(1)))) == [
+            assert sorted(
+                each.agent for each in hosts.holders(table, [old.id], as_of=to_timestamp_us(day(1)))
+            ) == [
                 1,
                 2,
             ]
@@ -59,11 +66,11 @@ def test_equal_rows_have_one_content_that_leads_to_their_hosts(lab: HostLab) -> 
 
 def test_changes_pair_the_versions_of_a_row(lab: HostLab) -> None:
     with lab.read() as hosts:
-        added, deleted = hosts.changes(PACKAGES, None, moment_of(day(1)))
+        added, deleted = hosts.changes(PACKAGES, None, to_timestamp_us(day(1)))
         assert (added.before, deleted.after) == (None, None)
-        (changed,) = hosts.changes(FILES, [1, 2], moment_of(day(1)))
+        (changed,) = hosts.changes(FILES, [1, 2], to_timestamp_us(day(1)))
         assert [changed.before, changed.after] == hosts.versions(FILES, 1)
-        assert [each.before for each in hosts.changes(FILES, [1], 0, moment_of(day(3)))] == [None]
+        assert [each.before for each in hosts.changes(FILES, [1], 0, to_timestamp_us(day(3)))] == [None]
 
 
 def test_the_feed_skips_gauges_and_lists_removed_agents(lab: HostLab) -> None:
@@ -82,10 +89,10 @@ def test_the_feed_skips_gauges_and_lists_removed_agents(lab: HostLab) -> None:
 def test_retention_deletes_former_rows_with_their_contents_and_keys(lab: HostLab) -> None:
     lab.apply(erased=[2])
     for step in PRUNE_STEPS:
-        lab.apply(pruned=step, kept_since=moment_of(day(3)))
+        lab.apply(pruned=step, kept_since=to_timestamp_us(day(3)))
     with lab.read() as hosts:
         assert [each.cells["version"] for each in hosts.contents(PACKAGES)] == ["5.6.2"]
-        assert (len(hosts.versions(FILES, 1)), time_of(hosts.kept_since)) == (2, day(3))
+        assert (len(hosts.versions(FILES, 1)), from_timestamp_us(hosts.kept_since)) == (2, day(3))
         assert hosts.db.execute("SELECT count(*) FROM row_keys").fetchone() == (2,)
     lab.put(3, PACKAGES, name="xz", version="5.6.1")
     assert lab.column(3, PACKAGES, "version") == ["5.6.1"]
@@ -97,7 +104,7 @@ def test_a_cleared_table_keeps_its_history(lab: HostLab) -> None:
         assert (hosts.facts(FILES, 1).rows, len(hosts.versions(FILES, 1))) == (0, 2)
 
 
-def test_absent_damaged_and_newer_files(lab: HostLab, tmp_path: Path) -> None:
+def test_a_missing_store_is_empty_and_a_damaged_or_newer_one_is_refused(lab: HostLab, tmp_path: Path) -> None:
     with read_hosts(tmp_path / "other") as hosts:
         assert list(hosts.rows(PACKAGES)) == []
     (tmp_path / "other").write_bytes(b"x" * 5000)
@@ -115,6 +122,6 @@ def test_retention_keeps_the_keys_of_rows_that_share_a_content(lab: HostLab) -> 
     for pid in ("7", "8"):
         lab.put(3, PROCESSES, pid=pid, name="nginx")
     for step in PRUNE_STEPS:
-        lab.apply(pruned=step, kept_since=moment_of(day(3)))
+        lab.apply(pruned=step, kept_since=to_timestamp_us(day(3)))
     with lab.read() as hosts:
         assert sorted(row.key for row in hosts.rows(PROCESSES, [3])) == ["7", "8"]

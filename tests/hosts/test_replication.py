@@ -22,10 +22,10 @@ from garrison.core.errors import PeerError, StoreError
 from garrison.core.tasks import Stop, start
 from garrison.hosts.reader import StoreUnderRepair, read_hosts, report_damage
 from garrison.hosts.replication import replica_sync, sender_client, service
-from garrison.hosts.replication.replica_sync import better_nodes
+from garrison.hosts.replication.replica_sync import rank_snapshot_sources
 from garrison.hosts.replication.replies_client import DUMP_AFTER_S, PROBLEM_S, STALLED_S, HostReplies
 from garrison.hosts.replication.service import HostDependencies, HostStates
-from garrison.hosts.schema import moment_of, store_path
+from garrison.hosts.schema import store_path, to_timestamp_us
 from garrison.hosts.store.batch import BatchOutcome, HostBatch, LogPosition, encode_host_batch
 from garrison.hosts.tables import PACKAGES
 from tests.hosts.lab import HostLab, damage_table, row_event
@@ -113,7 +113,7 @@ async def test_stores_recover_from_each_other(
             await until(lambda: names(a) == names(b) == ["saved", "in a new log"])
 
         messages = [(1, "d", package("own")), (2, "d", package("foreign"))]
-        await a.take_restricted(
+        await a.append_from_restricted_node(
             "w1", encode_host_batch(HostBatch(moment=1 << 56, messages=messages, erased=[1]))
         )
         await a.clear([1], [PACKAGES])
@@ -144,10 +144,10 @@ def test_a_backup_does_not_replace_own_states_or_bring_damage(tmp_path: Path) ->
         (LogPosition("new", 9, 0, 9), LogPosition("old", 3, 0, 3), 1, True),
     ],
 )
-def test_only_a_store_that_missed_entries_copies(
+def test_only_a_store_that_missed_entries_copies_from_another_node(
     own: LogPosition, other: LogPosition, first: int, copies: bool
 ) -> None:
-    assert bool(better_nodes(own, {"m2": other}, LogSpan("new", first, 9))) == copies
+    assert bool(rank_snapshot_sources(own, {"m2": other}, LogSpan("new", first, 9))) == copies
 
 
 def test_a_flood_fills_only_its_part_of_the_queue() -> None:
@@ -172,7 +172,7 @@ async def test_only_the_sender_answers_and_reports_once(caplog: pytest.LogCaptur
     async def send(agent: str, message: bytes) -> None:
         sent.append(message)
 
-    replies, now = HostReplies("m1", send, clock), moment_of(clock.now())
+    replies, now = HostReplies("m1", send, clock), to_timestamp_us(clock.now())
     task = start(replies.run(stop), name="replies")
     replies.take(BatchOutcome("m1", now, [(1, b"own")], [(1, "lost", False), (1, "late", False)], {1: "a"}))
     replies.take(BatchOutcome("m2", now, [(1, b"foreign")], [(1, "late", True)]))

@@ -174,7 +174,7 @@ class UdpAgent:
 
     def __init__(self, agent: Agent, port: int, address: str = "127.0.0.1") -> None:
         self._agent = StockAgent(agent)
-        self._key = agent_message.derive(agent.entry)
+        self._key = agent_message.derive_channel_key(agent.entry)
         self._sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self._sock.setblocking(False)
         self._sock.connect((address, port))

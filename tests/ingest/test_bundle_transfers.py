@@ -62,7 +62,7 @@ def pushed(peer: Peer) -> bytes:
     return b"".join(message for message in peer.sent if not control.is_control(message))
 
 
-def test_everything_arrives_in_order() -> None:
+def test_a_bundle_arrives_complete_and_in_order() -> None:
     async def play() -> None:
         peer = Peer(10_000)
         assert await BundleTransfers(FakeClock()).push(peer, "001", BUNDLE)  # type: ignore[arg-type]
@@ -162,7 +162,7 @@ def test_a_keepalive_during_a_transfer_starts_no_second_one(tmp_path: Path) -> N
     scene(play())
 
 
-def test_many_transfers_share_the_loop() -> None:
+def test_many_transfers_do_not_block_the_event_loop() -> None:
     async def play() -> None:
         pushes = BundleTransfers(FakeClock())
         peers = [Peer(10_000) for _ in range(3 * bundle_transfers.MAX_AT_ONCE)]

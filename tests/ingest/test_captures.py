@@ -140,7 +140,7 @@ class Replay:
         name = recording["name"]
         ip = "any" if name == "error-no-prefix-unknown-address" else entry.ip
         self.agent = Agent(id=entry.id, name=entry.name, ip=ip, key=entry.key, groups=("default",))
-        self.opening = agent_message.derive(self.agent.entry)
+        self.opening = agent_message.derive_channel_key(self.agent.entry)
         self.node = Node(tmp_path, allow_higher_versions=False)
         self.node.known = {} if name == "error-unknown-id" else {self.agent.id: self.agent}
         if name == "error-wrong-key-udp":

@@ -27,7 +27,7 @@ from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 
-def test_the_steps_of_a_connection() -> None:
+def test_a_draining_connection_goes_through_its_steps_on_time() -> None:
     draining_connections: DrainingConnections[str] = DrainingConnections()
     assert draining_connections.ask("a", 0) and not draining_connections.ask("a", 1), (
         "the agent is asked once"
@@ -46,7 +46,7 @@ def test_the_steps_of_a_connection() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.integers(0, 100), st.integers(0, 100))))
-def test_who_is_turned_away_is_so_until_the_time_and_not_after(calls: list[tuple[str, int, int]]) -> None:
+def test_a_moved_agent_is_refused_only_until_its_deadline(calls: list[tuple[str, int, int]]) -> None:
     turned, model, now = RedirectedAgents(), dict[str, int](), 0
     for identity, later, span in calls:
         now += later
@@ -58,7 +58,7 @@ def test_who_is_turned_away_is_so_until_the_time_and_not_after(calls: list[tuple
         assert len(turned) == sum(now < end for end in model.values())
 
 
-def test_the_memory_of_the_turned_away_is_bounded() -> None:
+def test_the_list_of_refused_agents_is_bounded() -> None:
     turned = RedirectedAgents(maximum=2)
     for identity in ("1", "2", "3"):
         turned.refuse_agent(identity, 10)
@@ -119,7 +119,7 @@ def test_an_old_agent_sees_the_end_of_the_stream_and_what_it_sent_is_read(tmp_pa
     scene(play())
 
 
-def test_the_old_connection_of_an_agent_that_has_gone_holds_no_place(tmp_path: Path) -> None:
+def test_the_old_connection_of_a_moved_agent_does_not_block_its_return(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             old = await StockAgent(WEB).connect(node.port)
@@ -147,7 +147,7 @@ def test_the_old_connection_of_an_agent_that_has_gone_holds_no_place(tmp_path: P
     scene(play())
 
 
-def test_a_peer_that_minds_nothing_is_closed(tmp_path: Path) -> None:
+def test_a_peer_that_ignores_the_reconnect_command_is_closed(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -161,7 +161,7 @@ def test_a_peer_that_minds_nothing_is_closed(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_events_that_wait_for_room_are_read_before_the_end(tmp_path: Path) -> None:
+def test_events_held_by_backpressure_are_read_before_the_close(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -177,7 +177,7 @@ def test_events_that_wait_for_room_are_read_before_the_end(tmp_path: Path) -> No
     scene(play())
 
 
-def test_a_node_that_is_shut_to_newcomers_keeps_its_agents(tmp_path: Path) -> None:
+def test_a_node_closed_to_new_agents_keeps_its_connected_agents(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH)) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -210,7 +210,7 @@ def test_a_node_that_is_shut_to_newcomers_keeps_its_agents(tmp_path: Path) -> No
     scene(play())
 
 
-def test_a_node_that_starts_shut_does_not_listen(tmp_path: Path) -> None:
+def test_a_node_that_starts_closed_does_not_listen(tmp_path: Path) -> None:
     async def play() -> None:
         node = Node(tmp_path)
         node.server.refuse_new_agents("drained")
@@ -227,7 +227,7 @@ def test_a_node_that_starts_shut_does_not_listen(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_a_later_session_on_another_node_ends_the_one_here_and_what_came_on_it_is_read(
+def test_a_newer_session_on_another_node_closes_the_local_one_without_loss(
     tmp_path: Path,
 ) -> None:
     async def play() -> None:

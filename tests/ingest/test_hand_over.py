@@ -25,7 +25,7 @@ def is_open(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-def test_events_that_find_no_room_for_long_close_the_doors_until_there_is_room(
+def test_long_backpressure_closes_the_port_until_there_is_room(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:
@@ -104,7 +104,7 @@ def test_a_silent_connection_that_is_replaced_is_read_to_the_end(tmp_path: Path)
     scene(play())
 
 
-def test_a_node_that_ends_tells_its_agents_and_reads_everything_they_sent(tmp_path: Path) -> None:
+def test_a_stopping_node_notifies_its_agents_and_reads_all_their_data(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH)) as node:
             agent, other = await StockAgent(WEB).connect(node.port), UdpAgent(DB, node.port)
@@ -128,7 +128,7 @@ async def _leave(agent: StockAgent) -> None:
     agent.close()
 
 
-def test_a_short_shortage_only_holds_up(tmp_path: Path) -> None:
+def test_short_backpressure_only_delays_agents(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -146,7 +146,7 @@ def test_a_short_shortage_only_holds_up(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_what_is_under_way_when_agents_are_handed_over_is_read(tmp_path: Path) -> None:
+def test_data_in_flight_during_a_handover_is_read(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent, stubborn = (
@@ -170,7 +170,7 @@ def test_what_is_under_way_when_agents_are_handed_over_is_read(tmp_path: Path) -
     scene(play())
 
 
-def test_agents_that_speak_udp_are_told_to_come_anew(tmp_path: Path) -> None:
+def test_udp_agents_get_a_reconnect_command(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH)) as node:
             agent = UdpAgent(WEB, node.port)
@@ -187,7 +187,7 @@ def test_agents_that_speak_udp_are_told_to_come_anew(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_events_over_udp_are_kept_without_room_up_to_a_limit(
+def test_udp_events_are_buffered_under_backpressure_up_to_a_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(intake, "MAX_UDP_OVERFLOW_BYTES", 20 * intake.EVENT_OVERHEAD_BYTES)
@@ -229,7 +229,7 @@ def test_datagrams_that_the_kernel_dropped_are_in_the_log(
     scene(play())
 
 
-def test_each_reason_is_taken_back_on_its_own(tmp_path: Path) -> None:
+def test_the_port_stays_closed_until_every_reason_is_cleared(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             node.server.hand_over("one")
@@ -245,7 +245,7 @@ def test_each_reason_is_taken_back_on_its_own(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_a_port_that_somebody_took_meanwhile_is_tried_again(
+def test_binding_a_port_taken_by_another_process_is_retried(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:

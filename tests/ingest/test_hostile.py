@@ -54,8 +54,10 @@ def test_hostile_peers_disturb_nobody(tmp_path: Path, caplog: pytest.LogCaptureF
                 elif kind == 3:
                     hostile.send_raw(encode_frame(b"!" + b"\x1b[2J" * 10))
                 else:
-                    wrong = agent_message.derive(Agent(id="002", name="db01", ip="any", key="wrong").entry)
-                    sealed = agent_message.seal(
+                    wrong = agent_message.derive_channel_key(
+                        Agent(id="002", name="db01", ip="any", key="wrong").entry
+                    )
+                    sealed = agent_message.seal_envelope(
                         b"1:a:x", wrong, CipherMethod.AES, Counters(0, 1), 1, prefix="002"
                     )
                     hostile.send_raw(encode_frame(sealed))
@@ -89,7 +91,7 @@ def test_silent_connections_are_bounded_in_number_and_time(
     scene(play())
 
 
-def test_half_frames_of_strangers_have_one_bound_of_memory(
+def test_partial_frames_of_unknown_peers_share_one_memory_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(admission, "MAX_UNIDENTIFIED_BYTES", 1_000_000)
@@ -113,7 +115,7 @@ def test_half_frames_of_strangers_have_one_bound_of_memory(
     scene(play())
 
 
-def test_who_pings_and_never_reads_is_cut_off(tmp_path: Path) -> None:
+def test_a_peer_that_pings_and_never_reads_is_disconnected(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             good = await StockAgent(WEB).connect(node.port)
@@ -142,7 +144,7 @@ def test_who_pings_and_never_reads_is_cut_off(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_an_agent_whose_messages_inflate_does_not_keep_the_others_waiting(tmp_path: Path) -> None:
+def test_highly_compressed_messages_of_one_agent_do_not_delay_others(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             bad = await StockAgent(DB).connect(node.port)
@@ -181,7 +183,7 @@ def test_many_sources_together_do_not_fill_the_log(tmp_path: Path, caplog: pytes
     scene(play())
 
 
-def test_random_bytes_of_many_peers_in_any_split(tmp_path: Path) -> None:
+def test_random_bytes_of_many_peers_do_not_disturb_a_valid_agent(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             good = await StockAgent(WEB).connect(node.port)
@@ -206,7 +208,7 @@ def test_random_bytes_of_many_peers_in_any_split(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_an_agent_that_pings_and_never_reads_ends_itself_alone(tmp_path: Path) -> None:
+def test_an_agent_that_pings_and_never_reads_loses_only_its_own_connection(tmp_path: Path) -> None:
     """Its data is processed when its connection ends, and the processing closes the connection again."""
 
     async def play() -> None:

@@ -17,7 +17,7 @@ def test_a_source_has_a_burst_and_a_rate() -> None:
     assert sum(peer_log_limit.allows("10.0.0.9", kind(number), 10) for number in range(100)) == 20
 
 
-def test_a_network_of_one_host_counts_as_one() -> None:
+def test_addresses_in_one_ipv6_prefix_count_as_one_source() -> None:
     peer_log_limit = PeerLogLimit()
     network = "2001:0DB8:0000:0001"
     found = [peer_log_limit.allows(f"{network}:0000:0000:0000:{n:04X}", kind(n), 0) for n in range(100)]

@@ -65,7 +65,7 @@ def test_long_compressible_lines_slow_down_their_agent_alone(tmp_path: Path) -> 
     scene(play())
 
 
-def test_a_node_that_ends_takes_the_waiting_lines(tmp_path: Path) -> None:
+def test_a_stopping_node_processes_the_throttled_lines(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, OPTIONS)) as node:
             web = await StockAgent(WEB).connect(node.port)

@@ -38,7 +38,7 @@ from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 
-def test_a_whole_session(tmp_path: Path) -> None:
+def test_a_session_gets_its_acks_and_the_group_bundle(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             node.bundles[("web",)] = Bundle(
@@ -123,7 +123,7 @@ def test_a_connection_that_ends_is_reported_as_lost(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_an_agent_whose_connection_was_cut_comes_in_within_seconds(tmp_path: Path) -> None:
+def test_an_agent_whose_connection_broke_reconnects_within_seconds(tmp_path: Path) -> None:
     """A balancer holds the old connection open, and acknowledges data for a lost agent."""
     header = b"PROXY TCP4 10.9.8.7 10.0.0.1 40000 1514\r\n"
 
@@ -215,7 +215,7 @@ def test_an_agent_without_a_group_gets_default(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_questions_are_answered_or_time_out(tmp_path: Path) -> None:
+def test_requests_to_agents_are_answered_or_time_out(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             assert await node.server.send_request("001", "com", b"getconfig") == b"err Cannot send request"
@@ -240,7 +240,7 @@ def test_questions_are_answered_or_time_out(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_reading_stops_while_events_find_no_room(tmp_path: Path) -> None:
+def test_reading_pauses_under_backpressure(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             agent = await StockAgent(WEB).connect(node.port)
@@ -311,7 +311,7 @@ def test_the_health_check_of_a_balancer_writes_nothing_to_the_log(
     assert [record for record in caplog.records if record.levelname == "WARNING"] == []
 
 
-def test_a_header_from_elsewhere_is_not_believed(tmp_path: Path) -> None:
+def test_a_proxy_header_from_an_untrusted_source_is_refused(tmp_path: Path) -> None:
     async def play() -> None:
         node = Node(tmp_path, proxy_protocol=True, proxy_trusted=("10.0.0.0/8",))
         async with running(node):
@@ -322,7 +322,7 @@ def test_a_header_from_elsewhere_is_not_believed(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_a_port_in_use_is_a_clear_fault(tmp_path: Path) -> None:
+def test_a_port_in_use_gives_a_clear_error(tmp_path: Path) -> None:
     async def play() -> None:
         node = Node(tmp_path)
         with socket.socket() as other:
@@ -344,7 +344,7 @@ def test_counters_go_on_after_a_restart_and_never_repeat(tmp_path: Path) -> None
     assert pairs == sorted(set(pairs)) and again > pairs[-1]
 
 
-def test_recorded_traffic_is_not_taken_again(tmp_path: Path) -> None:
+def test_replayed_traffic_is_not_accepted(tmp_path: Path) -> None:
     """It is refused on a new connection, and after a restart of the node."""
 
     async def play() -> None:
@@ -401,7 +401,7 @@ def test_a_reinstalled_agent_with_its_old_key_comes_in_once_it_has_answered(tmp_
     scene(play())
 
 
-def test_counters_are_checked_over_connections_and_restarts_where_that_is_asked_for(tmp_path: Path) -> None:
+def test_counters_are_verified_across_connections_and_restarts_when_enabled(tmp_path: Path) -> None:
     options = InternalOptions(remoted_verify_msg_id=1)
 
     async def play() -> None:
@@ -427,7 +427,7 @@ def test_counters_are_checked_over_connections_and_restarts_where_that_is_asked_
     scene(play())
 
 
-def test_a_question_waits_for_a_free_slot_and_not_forever(tmp_path: Path) -> None:
+def test_a_request_waits_for_a_free_slot_with_a_timeout(tmp_path: Path) -> None:
     options = InternalOptions(
         remoted_request_pool=1, remoted_response_timeout_s=30, remoted_request_timeout_s=10
     )
@@ -453,7 +453,7 @@ def test_a_question_waits_for_a_free_slot_and_not_forever(tmp_path: Path) -> Non
     scene(play())
 
 
-def test_a_message_that_cannot_be_sealed_is_told_and_harms_nobody(
+def test_a_message_that_cannot_be_encrypted_is_logged_and_dropped(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:
@@ -496,7 +496,7 @@ def test_connections_are_kept_alive_and_the_port_may_be_shared(tmp_path: Path) -
         assert [one.getsockopt(socket.IPPROTO_TCP, value) for value in values] == [31, 11, 4]
 
 
-def test_a_failure_of_our_own_does_not_leave_the_agent_waiting(tmp_path: Path) -> None:
+def test_an_internal_error_closes_the_connection_of_the_waiting_agent(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
 
@@ -510,7 +510,7 @@ def test_a_failure_of_our_own_does_not_leave_the_agent_waiting(tmp_path: Path) -
     scene(play())
 
 
-def test_an_agent_that_does_not_wait_for_its_ack_is_read_no_further_until_it_has_it(
+def test_reading_pauses_until_an_agent_has_received_its_ack(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(admission, "CLAIM_WITHIN_S", 60.0)
@@ -542,7 +542,7 @@ def test_an_agent_that_does_not_wait_for_its_ack_is_read_no_further_until_it_has
     scene(play())
 
 
-def test_an_agent_that_says_the_same_is_reported_as_seen(tmp_path: Path) -> None:
+def test_an_unchanged_keepalive_is_reported_only_as_seen(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             node.bundles[("web",)] = bundle = Bundle(b"#web\n")

@@ -15,7 +15,7 @@ import uvloop
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.core.clock import SystemClock
 from garrison.core.tasks import Stop, start
-from garrison.ingest.syslog_server import MAX_OF_SOURCE, Access, SyslogServer, plain_address
+from garrison.ingest.syslog_server import MAX_OF_SOURCE, Access, SyslogServer, normalize_address
 from tests.support.ports import free_port
 from tests.support.wait import until
 
@@ -84,7 +84,7 @@ def datagram(source: str, port: int, data: bytes) -> None:
         sock.sendto(data, (NODE, port))
 
 
-def test_every_sender_is_seen_as_itself() -> None:
+def test_each_event_carries_the_address_of_its_sender() -> None:
     sink, settings = Sink(), config()
 
     async def script(server: SyslogServer) -> None:
@@ -104,7 +104,7 @@ def test_every_sender_is_seen_as_itself() -> None:
     played(sink, settings, script)
 
 
-def test_python_s_own_handler(caplog: pytest.LogCaptureFixture) -> None:
+def test_messages_of_the_python_syslog_handler_are_received(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO, "garrison.ingest.syslog_server")
     sink, settings = Sink(), config()
     texts = [b"the first record", *(b"record %d\n  its second line" % number for number in range(99))]
@@ -125,7 +125,7 @@ def test_python_s_own_handler(caplog: pytest.LogCaptureFixture) -> None:
     assert caplog.text.count("delimits its messages over TCP by NUL bytes") == 1
 
 
-def test_a_sender_without_delimiters_that_stays_connected() -> None:
+def test_records_without_delimiters_arrive_while_the_sender_stays_connected() -> None:
     sink, settings = Sink(), config()
 
     async def script(server: SyslogServer) -> None:
@@ -139,7 +139,7 @@ def test_a_sender_without_delimiters_that_stays_connected() -> None:
     assert [line for _, line in sink.lines] == [b"record 0", b"record 1"]
 
 
-def test_an_end_loses_nothing_that_was_sent_before() -> None:
+def test_shutdown_loses_no_message_sent_before_it() -> None:
     sink, settings, count = Sink(), config(), 20_000
 
     async def script(server: SyslogServer) -> None:
@@ -157,7 +157,7 @@ def test_an_end_loses_nothing_that_was_sent_before() -> None:
     ]
 
 
-def test_strangers_are_refused_and_told_within_limits(caplog: pytest.LogCaptureFixture) -> None:
+def test_unknown_senders_are_refused_and_logged_with_a_rate_limit(caplog: pytest.LogCaptureFixture) -> None:
     sink, settings = Sink(), config(allowed_ips=("127.0.0.5", "127.0.0.66"))
 
     async def script(server: SyslogServer) -> None:
@@ -199,7 +199,7 @@ def test_senders_wait_when_there_is_no_room() -> None:
     played(sink, settings, script)
 
 
-def test_a_crowd_from_one_source_is_bounded() -> None:
+def test_connections_from_one_source_are_bounded() -> None:
     sink, settings = Sink(), config()
 
     async def script(server: SyslogServer) -> None:
@@ -215,7 +215,7 @@ def test_a_crowd_from_one_source_is_bounded() -> None:
     played(sink, settings, script)
 
 
-def test_the_kernel_s_count_of_lost_datagrams_is_told(caplog: pytest.LogCaptureFixture) -> None:
+def test_datagrams_dropped_by_the_kernel_are_logged(caplog: pytest.LogCaptureFixture) -> None:
     sink, settings = Sink(maximum=1), config(protocols=frozenset({"udp"}))
 
     async def script(server: SyslogServer) -> None:
@@ -243,7 +243,7 @@ def test_the_kernel_s_count_of_lost_datagrams_is_told(caplog: pytest.LogCaptureF
     played(sink, settings, script)
 
 
-def test_nobody_allowed_means_a_closed_port(caplog: pytest.LogCaptureFixture) -> None:
+def test_the_port_stays_closed_if_no_sender_is_allowed(caplog: pytest.LogCaptureFixture) -> None:
     async def play() -> None:
         stop = Stop()
         server = SyslogServer(config(allowed_ips=()), InternalOptions(), Sink(), SystemClock())
@@ -257,15 +257,15 @@ def test_nobody_allowed_means_a_closed_port(caplog: pytest.LogCaptureFixture) ->
         runner.run(play())
 
 
-def test_addresses_and_access() -> None:
-    assert plain_address("::ffff:192.0.2.7") == "192.0.2.7"
-    assert plain_address("fe80::1%eth0") == "fe80::1"
+def test_addresses_are_normalized_and_checked_against_the_access_lists() -> None:
+    assert normalize_address("::ffff:192.0.2.7") == "192.0.2.7"
+    assert normalize_address("fe80::1%eth0") == "fe80::1"
     access = Access(RemoteConfig(allowed_ips=("10.0.0.0/8", "2001:db8::/32"), denied_ips=("10.1.0.0/16",)))
     wanted = {"10.0.0.1": True, "10.1.2.3": False, "192.0.2.1": False, "2001:db8::5": True, "::1": False}
     assert {address: access.allows(address) for address in wanted} == wanted
 
 
-def test_ipv6_senders() -> None:
+def test_messages_of_ipv6_senders_are_received() -> None:
     sink, settings = Sink(), config(local_ip="::1", protocols=frozenset({"udp"}))
 
     async def script(server: SyslogServer) -> None:

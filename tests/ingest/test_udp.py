@@ -20,7 +20,7 @@ STARTUP = control.encode_startup("v4.14.7")
 KEEPALIVE = f"#!-{UNAME}\nx merged.mg\n".encode()
 
 
-def test_udp_agents_get_the_same(tmp_path: Path) -> None:
+def test_udp_agents_get_pongs_acks_and_requests_like_tcp_agents(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH)) as node:
             agent = UdpAgent(WEB, node.port)
@@ -111,7 +111,7 @@ def test_an_agent_that_another_node_holds_is_refused_and_can_ask_again(tmp_path:
     scene(play())
 
 
-def test_only_whose_datagram_opened_is_kept_and_not_forever(tmp_path: Path) -> None:
+def test_only_authenticated_udp_peers_are_tracked_and_they_expire(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, protocols=BOTH)) as node:
             table = node.server._port.datagrams

@@ -63,7 +63,7 @@ def test_a_file_that_is_cut_anywhere_gives_its_whole_records(tmp_path: Path) -> 
         left(tmp_path)
 
 
-def test_a_full_disk_is_reported_and_the_journal_returns(tmp_path: Path) -> None:
+def test_a_full_disk_is_reported_and_the_wal_recovers(tmp_path: Path) -> None:
     clock = FakeClock()
     journal = journal_in(tmp_path, clock=clock)
     add(journal, b"before")
@@ -78,9 +78,7 @@ def test_a_full_disk_is_reported_and_the_journal_returns(tmp_path: Path) -> None
     assert left(tmp_path) == [b"before", b"after"] and not journal.problem
 
 
-def test_a_journal_without_room_still_keeps_each_read(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_wal_above_its_limit_still_keeps_each_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(wal, "SEGMENT_BYTES", 1)
     monkeypatch.setattr(wal, "MAX_UNRELEASED_BYTES", 1000)
     journal = journal_in(tmp_path)
@@ -121,7 +119,7 @@ def test_one_sync_covers_many_reads(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     assert sizes == [path.stat().st_size for path in files(tmp_path)]
 
 
-def test_a_deleted_journal_begins_again(tmp_path: Path) -> None:
+def test_a_deleted_wal_is_created_again(tmp_path: Path) -> None:
     journal = journal_in(tmp_path)
     journal.append("001", 1.0, [b"before"], is_sealed=True)
     shutil.rmtree(Home(tmp_path).event_journal)

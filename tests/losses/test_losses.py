@@ -22,7 +22,7 @@ def test_no_line_is_lost(tmp_path: Path) -> None:
     assert not unexpected("several", rows), as_text("several", rows)
 
 
-def test_the_table() -> None:
+def test_the_loss_table_is_formatted_and_flags_unexpected_losses() -> None:
     rows = [
         Row("restart", 1000, 1000, 999, 1, 2, 0),
         Row("kill -9 of the node", 1000, 900, 900, 100, 0, 90),

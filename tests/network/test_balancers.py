@@ -103,7 +103,7 @@ def cut_from_master(site: Site, worker: Host, master: Host) -> None:
     site.network.drop(master.name, f"ip saddr {worker.address}")
 
 
-def test_new_agents_with_default_settings_pass_one_of_two_workers_that_is_cut_off(site: Site) -> None:
+def test_new_agents_with_default_settings_avoid_an_isolated_worker(site: Site) -> None:
     master, cut_off, _ = nodes = start_nodes(site, workers=2)
     site.generated_balancer(master, "nginx")
     known = make_agents(site, ["a1", "a2", "a3"])
@@ -124,7 +124,7 @@ def test_new_agents_with_default_settings_pass_one_of_two_workers_that_is_cut_of
 
 
 @pytest.mark.parametrize("balancer", ["haproxy", "hand-written hash"])
-def test_new_agents_pass_a_worker_that_is_cut_off_and_its_own_agents_stay(site: Site, balancer: str) -> None:
+def test_new_agents_avoid_an_isolated_worker_and_its_own_agents_stay(site: Site, balancer: str) -> None:
     master, worker = start_nodes(site, internal="" if balancer == "haproxy" else "garrison.acceptors=2\n")
     if balancer == "hand-written hash":
         start_hand_written(site, "hash $remote_addr consistent;", [master, worker])

@@ -38,7 +38,7 @@ def test_a_closed_port_is_named_with_its_direction_before_a_cluster_exists(site:
     ]
 
 
-def test_a_wrong_key_lost_large_packets_and_a_frozen_node_are_told_apart(site: Site) -> None:
+def test_a_wrong_key_lost_large_packets_and_a_frozen_node_are_distinguished(site: Site) -> None:
     master = site.manager("m1")
     worker = site.manager("w1", "--node-type", "worker", "--nodes", master.address)
     stranger = site.manager("w2", "--node-type", "worker", "--nodes", master.address, "--key", "f" * 32)

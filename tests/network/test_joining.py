@@ -86,7 +86,7 @@ def test_workers_that_ran_alone_take_the_data_of_the_master_in_any_order(site: S
     assert "1 agents added" in done.stdout and "enroll again" in done.stdout
 
 
-def test_the_data_of_the_first_of_three_candidates_holds_and_a_member_keeps_its_place_under_a_new_name(
+def test_the_first_of_three_candidates_keeps_its_data_and_a_renamed_member_its_place(
     site: Site,
 ) -> None:
     first, second, third = hosts = run_alone(site, "n1", "n2", "n3")

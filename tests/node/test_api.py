@@ -233,7 +233,7 @@ def _configuration_is_changed(nodes: Cluster, api: ApiClient, word: str) -> None
 
 
 @pytest.mark.parametrize("port", ["0", "x", "70000"])
-def test_a_port_that_is_none_is_told_by_init(tmp_path: Path, port: str) -> None:
+def test_init_refuses_an_invalid_api_port(tmp_path: Path, port: str) -> None:
     with cluster(tmp_path, start=False) as nodes:
         done = nodes.garrison(
             "m1", "init", "manager", "--home", str(tmp_path / "x"), "--key", KEY, "--api-port", port

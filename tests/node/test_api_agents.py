@@ -17,7 +17,7 @@ from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_coordination import Hub
 
 
-def test_a_keepalive_that_says_nothing_new_moves_the_time(tmp_path: Path) -> None:
+def test_an_unchanged_keepalive_updates_the_last_keepalive_time(tmp_path: Path) -> None:
     async def scene() -> None:
         hub, clock = Hub(), FakeClock()
         status_table = AgentStatusTable(hub.link("a"), "a", clock)

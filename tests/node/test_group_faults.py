@@ -19,7 +19,7 @@ def write(home: Path, group: str, text: str) -> None:
     path.write_text(text)
 
 
-def test_faults_are_named_until_they_are_mended(tmp_path: Path) -> None:
+def test_group_errors_are_reported_until_they_are_fixed(tmp_path: Path) -> None:
     write(tmp_path, "web", PATTERN)
     write(tmp_path, "mail", COMMAND)
     write(tmp_path, "default", "<agent_config/>")
@@ -41,7 +41,7 @@ def test_faults_are_named_until_they_are_mended(tmp_path: Path) -> None:
     assert faults.problems() == []
 
 
-def test_only_the_master_looks_and_many_faults_become_a_count(tmp_path: Path) -> None:
+def test_only_the_master_checks_groups_and_many_errors_become_a_count(tmp_path: Path) -> None:
     for number in range(MAX_SHOWN + 3):
         write(tmp_path, f"group{number}", PATTERN)
     faults = GroupFaults(Home(tmp_path), lambda: True)

@@ -9,11 +9,11 @@ import pytest
 
 from garrison.cluster import answers
 from garrison.cluster.control.delivery_client import Delivery
-from garrison.cluster.keys.worker_claims import may_take
+from garrison.cluster.keys.worker_claims import may_claim_agent
 from garrison.cluster.rpc.agents import AskOwnAgent
 from garrison.cluster.rpc.failover import DrainProgress
 from garrison.cluster.rpc.nodes import FileHealth
-from garrison.cluster.status.report import NodeReport, OutputStatus, shortened
+from garrison.cluster.status.report import NodeReport, OutputStatus, truncate_report
 from garrison.coordination.dispatcher import call_node
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import CoordinationError, PeerError
@@ -42,7 +42,7 @@ WORKER = NodeInfo(
 
 
 @pytest.mark.parametrize("nonsense", NONSENSE)
-def test_an_order_reaches_the_agents_of_the_other_nodes(nonsense: bytes) -> None:
+def test_a_command_reaches_the_agents_of_the_other_nodes(nonsense: bytes) -> None:
     @played
     async def scene() -> None:
         hub = Hub(FakeClock())
@@ -71,7 +71,7 @@ def test_an_order_reaches_the_agents_of_the_other_nodes(nonsense: bytes) -> None
 
 
 @pytest.mark.parametrize("nonsense", NONSENSE)
-def test_an_invalid_answer_keeps_out_no_agent_and_is_no_reply(nonsense: bytes) -> None:
+def test_an_invalid_response_blocks_no_agent_and_counts_as_no_reply(nonsense: bytes) -> None:
     async def answer(data: bytes) -> bytes:
         return nonsense
 
@@ -82,16 +82,16 @@ def test_an_invalid_answer_keeps_out_no_agent_and_is_no_reply(nonsense: bytes) -
             hub.link("w1").serve(name, answer)
         statuses: Any = {"001": AgentStatus(id="001", state="active", node="w1")}
         trusted: Any = SimpleNamespace(is_restricted=lambda node: False)
-        assert await may_take("001", statuses, hub.link("m1"), trusted, lambda node: True)
+        assert await may_claim_agent("001", statuses, hub.link("m1"), trusted, lambda node: True)
         with pytest.raises(CoordinationError, match="node w1 sent an invalid answer"):
             await call_node(hub.link("m1"), "w1", AskOwnAgent("001", "agent", "getstate"))
 
     scene()
 
 
-def test_a_health_report_speaks_for_its_own_node_only() -> None:
+def test_a_health_report_can_describe_only_its_own_node() -> None:
     told = b'{"name": "m1", "address": "203.0.113.9", "active_agents": 9999, "integrity_check": null}'
-    report = answers.health_of(WORKER, "m1", decode(told, FileHealth), 3)
+    report = answers.build_node_health(WORKER, "m1", decode(told, FileHealth), 3)
     assert (report.name, report.address, report.active_agents) == ("w1", "192.0.2.1", 3)
     for nonsense in (b"", b"[]", b'{"integrity_check": {"start": 3, "end": ""}}', b"[" * 100_000):
         with pytest.raises(PeerError):
@@ -113,7 +113,7 @@ def test_answers_bring_no_control_characters_to_the_terminal() -> None:
     code = "\x1b[2J\n"
     output = OutputStatus(name=code, kind=code, target=code, state="ok", problem=code)
     report = NodeReport(name="w1", at=1.0, version=code, closed=code, problems=(code,), outputs=(output,))
-    assert b"\\u001b" not in encode(shortened(report))
+    assert b"\\u001b" not in encode(truncate_report(report))
     with pytest.raises(PeerError, match="start"):
         convert({"integrity_check": {"start": code, "end": ""}}, FileHealth)
     progress = dict.fromkeys(("agents", "moved", "under_way", "strayed_count"), 1)

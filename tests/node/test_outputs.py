@@ -9,7 +9,7 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from garrison.outputs.destinations.http_client import basic_login
+from garrison.outputs.destinations.http_client import basic_auth_header
 from tests.node.test_secrets import client
 from tests.outputs.peers import MailServer
 from tests.ruleset.logins import bad_login
@@ -51,7 +51,7 @@ def export_log(url: str, certificate: Path, password: str, line: str) -> None:
     from opentelemetry.sdk.logs.export import SimpleLogRecordProcessor
     from opentelemetry.sdk.resources import Resource
 
-    login = {"Authorization": basic_login("wazuh", password)}
+    login = {"Authorization": basic_auth_header("wazuh", password)}
     exporter = OTLPLogExporter(
         f"{url}/x/v1/otlp/logs", str(certificate), headers=login, timeout=60, compression=Compression.Gzip
     )

@@ -21,7 +21,7 @@ from tests.support.dashboard import asked_series, given_series
 
 
 @pytest.mark.long
-def test_the_cluster_is_seen_and_moved_from_any_node(tmp_path: Path) -> None:
+def test_the_cluster_can_be_viewed_and_drained_from_any_node(tmp_path: Path) -> None:
     with served(tmp_path, 3) as (nodes, api, _):
         master = nodes.wait(nodes.master)
         first, second = (name for name in api if name != master)
@@ -118,7 +118,7 @@ RULES = (
 )
 
 
-def test_what_authors_and_installers_ask_for(tmp_path: Path) -> None:
+def test_file_checks_draft_trials_and_install_commands_work_on_real_nodes(tmp_path: Path) -> None:
     with served(tmp_path, 1) as (_, clients, _):
         api = clients["m1"]
 

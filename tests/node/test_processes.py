@@ -83,7 +83,7 @@ def counted(nodes: Cluster) -> tuple[int, int]:
     return sum(map(int, levels)), int(written[0])
 
 
-def test_a_killed_acceptor_takes_only_its_own_agents_along(node: Cluster) -> None:
+def test_a_killed_acceptor_affects_only_its_own_agents(node: Cluster) -> None:
     agents = enroll(node, 16)
     named: list[str] = []
 
@@ -112,7 +112,7 @@ def test_a_killed_acceptor_takes_only_its_own_agents_along(node: Cluster) -> Non
     node.wait(lambda: counted(node) == (len(alerts(node)),) * 2, what="the analyzer's counts")
 
 
-def test_a_killed_analyzer_holds_everybody_back_until_it_is_there_again(node: Cluster) -> None:
+def test_a_killed_analyzer_pauses_all_agents_until_it_restarts(node: Cluster) -> None:
     agents = enroll(node, 8)
 
     async def kill(crowd: list[RoamingAgent]) -> None:
@@ -142,7 +142,7 @@ def test_children_end_with_a_killed_hub_and_the_next_one_takes_over(node: Cluste
     assert "killed" not in node["m1"].log() and "task" not in node["m1"].log()
 
 
-def test_flows_of_a_node(node: Cluster) -> None:
+def test_a_multi_process_node_serves_agents_and_writes_alerts(node: Cluster) -> None:
     (agent,) = enroll(node, 1)
     home = node["m1"].home
 

@@ -37,7 +37,7 @@ PINNED = json.loads(Path(__file__).with_name("node_protocol.json").read_text())
 
 
 @played
-async def test_a_node_answers_every_row_under_a_name_of_its_own(tmp_path: Path) -> None:
+async def test_a_node_has_one_uniquely_named_handler_for_every_rpc(tmp_path: Path) -> None:
     node = idle_node(tmp_path)
     assert node.data.gateway is not None
     for via in Via:
@@ -48,7 +48,7 @@ async def test_a_node_answers_every_row_under_a_name_of_its_own(tmp_path: Path) 
     assert {*handlers.values(), *calls.values()} == {1}
 
 
-def test_the_product_asks_every_row() -> None:
+def test_every_rpc_is_used_by_the_product() -> None:
     """A question is asked where it is built, or where its class is passed on."""
     code = re.sub(
         r"^(from \S+ import (\([^)]*\)|.*)|class .*| *case .*)",
@@ -116,7 +116,7 @@ async def test_another_node_cannot_send_a_command_of_the_tools() -> None:
 
 
 @played
-async def test_the_limits_hold_for_a_question_of_the_own_node() -> None:
+async def test_the_limits_also_apply_to_a_local_request() -> None:
     deps = dependencies(Hub().link("m1"))
     deps.dispatcher.add(AgentCommands(deps))
     with pytest.raises(Refused, match="'name': Expected str of length <= 256"):
@@ -128,6 +128,6 @@ async def test_the_limits_hold_for_a_question_of_the_own_node() -> None:
     [b"NaN", b"1e999", b"9" * 400, b"9" * 5000, b"true", b'"1"', b"[" * 100_000, b'"\xff"'],
     ids=lambda at: repr(at[:8]),
 )
-def test_only_a_finite_number_is_a_number(at: bytes) -> None:
+def test_non_finite_numbers_are_refused(at: bytes) -> None:
     with pytest.raises(PeerError):
         decode(b'{"at": %s}' % at, ClockReading)

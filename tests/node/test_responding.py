@@ -98,7 +98,7 @@ def nodes(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
 
 
 @pytest.mark.long
-def test_rules_order_responses_of_agents_anywhere(nodes: Cluster, tmp_path: Path) -> None:
+def test_rules_trigger_active_responses_on_agents_of_any_node(nodes: Cluster, tmp_path: Path) -> None:
     sender, other = enroll(nodes, 2)
 
     async def play() -> None:

@@ -66,7 +66,7 @@ TOOLS = (
 
 
 @pytest.mark.long
-def test_secrets_stay_where_they_belong(tmp_path: Path) -> None:
+def test_secrets_appear_in_no_api_response_tool_output_or_log(tmp_path: Path) -> None:
     with cluster(tmp_path, start=False, has_console=True) as nodes:
         home = nodes["m1"].home
         conf = home / "etc/ossec.conf"

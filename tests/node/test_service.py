@@ -5,17 +5,23 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from garrison.node.service import ALONE_AFTER_S, starts_alone, unit_state
+from garrison.node.service import ALONE_AFTER_S, should_start_without_master, unit_state
 from tests.support.idle_node import idle_node
 from tests.support.played import played
 
 
 def test_a_node_without_a_master_serves_the_agents_that_it_knew() -> None:
     long = ALONE_AFTER_S + 1
-    assert starts_alone(has_view=True, has_master=False, waited_s=long)
-    assert not starts_alone(has_view=True, has_master=False, waited_s=1), "an election takes some seconds"
-    assert not starts_alone(has_view=True, has_master=True, waited_s=long), "its agents are on their way"
-    assert not starts_alone(has_view=False, has_master=False, waited_s=long), "it would refuse every agent"
+    assert should_start_without_master(has_view=True, has_master=False, waited_s=long)
+    assert not should_start_without_master(has_view=True, has_master=False, waited_s=1), (
+        "an election takes some seconds"
+    )
+    assert not should_start_without_master(has_view=True, has_master=True, waited_s=long), (
+        "its agents are on their way"
+    )
+    assert not should_start_without_master(has_view=False, has_master=False, waited_s=long), (
+        "it would refuse every agent"
+    )
 
 
 @played

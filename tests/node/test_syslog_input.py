@@ -30,7 +30,7 @@ def blocks(port: int, port_6: int) -> str:
 """
 
 
-def test_senders_reach_the_alerts(tmp_path: Path) -> None:
+def test_alerts_show_the_address_of_each_allowed_syslog_sender(tmp_path: Path) -> None:
     port, port_6 = free_ports(2)
     with cluster(tmp_path, start=False) as nodes:
         conf = nodes["m1"].home / "etc/ossec.conf"

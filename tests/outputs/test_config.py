@@ -9,7 +9,7 @@ import pytest
 
 from garrison.config.masked import masked_configuration
 from garrison.config.parse import parse_manager
-from garrison.config.protected import refused_settings
+from garrison.config.protected import check_protected_settings
 from garrison.config.xml import decode_xml
 from garrison.core.errors import ConfigError
 from tests.outputs.lab import indexer_section, outputs_of
@@ -44,7 +44,7 @@ def test_each_output_has_a_name_of_its_own() -> None:
     ]
 
 
-def test_mail_and_indexer_need_their_switch() -> None:
+def test_mail_and_indexer_outputs_must_be_enabled_explicitly() -> None:
     sections = (
         MAIL.replace("yes", "no")
         + "<email_alerts><email_to>a</email_to></email_alerts><indexer><hosts/></indexer>"
@@ -58,8 +58,8 @@ def test_mail_and_indexer_need_their_switch() -> None:
 
 
 def test_the_api_may_name_a_mail_server_but_no_program() -> None:
-    assert not refused_settings(decode_xml(MAIL, "x").children, "x")
-    assert refused_settings(decode_xml(MAIL.replace("mx", "/bin/sh"), "x").children, "x")
+    assert not check_protected_settings(decode_xml(MAIL, "x").children, "x")
+    assert check_protected_settings(decode_xml(MAIL.replace("mx", "/bin/sh"), "x").children, "x")
 
 
 @pytest.mark.parametrize(

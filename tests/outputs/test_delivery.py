@@ -56,7 +56,9 @@ def peer(tmp_path: Path) -> Recorder:
 
 
 @pytest.mark.parametrize(("start", "numbers"), [("end", [3]), ("beginning", [1, 2, 3])])
-def test_a_new_output_starts_where_it_is_told(peer: Recorder, start: str, numbers: list[int]) -> None:
+def test_a_new_output_starts_at_the_configured_position(
+    peer: Recorder, start: str, numbers: list[int]
+) -> None:
     write_alerts(Home(peer.root), TODAY - 40 * DAY, alert(1))
     write_alerts(Home(peer.root), TODAY, alert(2))
     with peer.lab(f"<start_at>{start}</start_at>") as lab:
@@ -182,7 +184,7 @@ def test_only_refused_alerts_and_damaged_lines_become_dead_letters(peer: Recorde
     assert peer.numbers == [1, 2, 3, 4, 5, 6, 8, 9]
 
 
-def test_half_a_line_waits_and_foreign_bytes_are_replaced(peer: Recorder) -> None:
+def test_an_incomplete_line_waits_and_non_utf8_bytes_are_replaced(peer: Recorder) -> None:
     line = orjson.dumps(alert(1, full_log="X")).replace(b"X", b"a\xff") + b"\n"
     with peer.lab() as lab:
         assert lab.deliver(line[:30]).refused == 0
@@ -227,7 +229,9 @@ def test_a_damaged_archive_is_named_and_not_skipped(peer: Recorder) -> None:
         ("<level>6</level><rule_id>7</rule_id>", []),
     ],
 )
-def test_filters(peer: Recorder, options: str, numbers: list[int]) -> None:
+def test_only_alerts_that_match_the_filter_are_delivered(
+    peer: Recorder, options: str, numbers: list[int]
+) -> None:
     other = alert(3, rule={"id": "7", "level": 3, "groups": ["web"]}, agent={"id": "002", "name": "db"})
     with peer.lab(options) as lab:
         lab.deliver(alert(1), alert(2, level=6, location="journald"), other)

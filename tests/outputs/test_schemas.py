@@ -8,7 +8,7 @@ import orjson
 import pytest
 
 from garrison.outputs.alert import decode_alert
-from garrison.outputs.schemas import in_schema
+from garrison.outputs.schemas import convert_to_schema
 from tests.history.search.written import lines_of
 from tests.outputs.lab import NOW, Alert, alert
 from tests.ruleset.running import judge_all
@@ -18,7 +18,7 @@ from tests.sigma.lab import windows
 def converted(fields: Alert, schema: str) -> Any:
     found = decode_alert(orjson.dumps(fields), "n1-7", 0)
     assert found is not None
-    return orjson.loads(in_schema([found], schema)[0].line)
+    return orjson.loads(convert_to_schema([found], schema)[0].line)
 
 
 def test_ecs_has_only_valid_addresses_and_ports() -> None:
@@ -37,7 +37,7 @@ def test_ecs_has_only_valid_addresses_and_ports() -> None:
 
 
 @pytest.mark.parametrize(("level", "severity"), [(3, 1), (4, 2), (11, 3), (12, 4), (16, 5)])
-def test_ocsf(level: int, severity: int) -> None:
+def test_an_ocsf_finding_has_severity_time_evidence_and_the_original_alert(level: int, severity: int) -> None:
     finding = converted(alert(1, level=level), "ocsf")
     assert (finding["severity_id"], finding["time"]) == (severity, NOW.timestamp() * 1000)
     assert finding["evidences"] == [{"src_endpoint": {"ip": "203.0.113.9", "port": 4022}}]

@@ -52,7 +52,7 @@ def test_values_get_the_units_of_the_index_or_are_left_out() -> None:
         assert "package" not in INDEXES[tables.PACKAGES].document({"install_time": time})
 
 
-def test_only_the_sender_asks_and_an_empty_200_is_not_believed(tmp_path: Path) -> None:
+def test_only_the_sending_node_makes_requests_and_an_empty_200_is_a_problem(tmp_path: Path) -> None:
     with (
         HostLab(tmp_path) as hosts,
         HttpReceiver() as peer,

@@ -35,7 +35,7 @@ os.kill(os.getpid(), 9)
     assert counts.begin() == 0, "reported once"
 
 
-def test_each_process_of_a_node_goes_on_from_its_former_one(tmp_path: Path) -> None:
+def test_each_process_of_a_node_resumes_the_counts_of_its_predecessor(tmp_path: Path) -> None:
     hub = EventCounts(tmp_path, tmp_path)
     hub.begin()
     hub.note(HUB, 5)
@@ -49,7 +49,7 @@ def test_each_process_of_a_node_goes_on_from_its_former_one(tmp_path: Path) -> N
     assert hub.lost() == 0, "never negative"
 
 
-def test_an_end_in_order_leaves_nothing(tmp_path: Path) -> None:
+def test_a_clean_shutdown_leaves_no_count_files(tmp_path: Path) -> None:
     counts = EventCounts(tmp_path / "home", tmp_path)
     counts.note(SERVER, 3)
     counts.end()

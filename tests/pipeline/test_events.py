@@ -21,7 +21,7 @@ from tests.support.starter import starter_program
 LINE = b"Dec 10 06:55:46 rtr sshd[24200]: Failed password for root from 203.0.113.9 port 4001 ssh2"
 
 
-def test_a_line_of_a_syslog_sender_is_seen_as_its_own(tmp_path: Path) -> None:
+def test_a_syslog_line_gets_its_sender_as_location(tmp_path: Path) -> None:
     async def play() -> None:
         clock = FakeClock()
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
@@ -38,7 +38,7 @@ def test_a_line_of_a_syslog_sender_is_seen_as_its_own(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_events_that_took_too_long_are_told_once_a_minute(
+def test_events_that_timed_out_are_logged_once_a_minute(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:
@@ -58,7 +58,7 @@ def test_events_that_took_too_long_are_told_once_a_minute(
     asyncio.run(play())
 
 
-def test_alerts_stand_in_the_order_in_which_the_events_came(tmp_path: Path) -> None:
+def test_alerts_keep_the_arrival_order_of_their_events(tmp_path: Path) -> None:
     """Logs of one program are decoded one after the other."""
     web = b'203.0.113.%d - - [10/Dec/2026:06:55:46 +0000] "GET /a HTTP/1.1" 404 209 "-" "x"'
     lines = [web % number if number % 2 else LINE + b" %d" % number for number in range(30)]
@@ -76,7 +76,7 @@ def test_alerts_stand_in_the_order_in_which_the_events_came(tmp_path: Path) -> N
     asyncio.run(play())
 
 
-def test_modules_keep_their_order_and_programs_stand_together() -> None:
+def test_decoding_keeps_module_events_in_order_and_groups_logs_by_program() -> None:
     texts = [
         ("1", LINE),
         ("8", b"z first"),
@@ -88,7 +88,7 @@ def test_modules_keep_their_order_and_programs_stand_together() -> None:
     assert decoding_order(arrivals) == [1, 3, 0, 4, 2]
 
 
-def test_events_that_no_decoder_can_read_are_told_with_their_source(
+def test_undecodable_events_are_logged_with_their_source(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play() -> None:

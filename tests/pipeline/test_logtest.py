@@ -14,7 +14,14 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.source import Source, SourceFile
 from garrison.config.model import RuleTestConfig
 from garrison.core.errors import Diagnostic
-from garrison.pipeline.logtest import BadRequest, LogTestSessions, Process, Remove, not_loaded, read_request
+from garrison.pipeline.logtest import (
+    BadRequest,
+    LogTestSessions,
+    Process,
+    Remove,
+    broken_ruleset_reply,
+    read_request,
+)
 
 RULES = b"""<group name="t,">
 <rule id="1" level="0" noalert="1"><category>syslog</category><description>Root.</description></rule>
@@ -52,7 +59,9 @@ REFUSALS = [
 
 
 @pytest.mark.parametrize(("text", "code", "message"), REFUSALS)
-def test_what_is_wrong_with_a_request_is_told(text: bytes, code: int, message: str) -> None:
+def test_an_invalid_request_is_refused_with_its_code_and_message(
+    text: bytes, code: int, message: str
+) -> None:
     with pytest.raises(BadRequest) as caught:
         read_request(text)
     assert (caught.value.code, caught.value.message) == (code, message)
@@ -79,7 +88,7 @@ def test_odd_options_are_tolerated_with_a_warning() -> None:
     )
 
 
-def test_a_removal_is_read() -> None:
+def test_a_remove_session_request_is_parsed() -> None:
     assert read_request(request("remove_session", token="04babc2b")) == Remove(token="04babc2b")
 
 
@@ -115,20 +124,20 @@ def test_a_reply_has_its_members_in_the_known_order() -> None:
     ]
 
 
-def test_later_warnings_stand_behind_the_output() -> None:
+def test_later_warnings_come_after_the_output() -> None:
     book = sessions()
     process(book, "00000001")
     data = process(book, "00000001", options=[])["data"]
     assert list(data) == ["token", "output", "messages", "alert", "codemsg"] and data["codemsg"] == 1
 
 
-def test_sessions_remember_apart() -> None:
+def test_sessions_have_separate_state() -> None:
     book = sessions()
     ids = [process(book, token, now)["data"]["output"]["rule"]["id"] for now, token in enumerate(["0000000a"] * 2 + ["0000000b"] * 2 + ["0000000a"])]  # fmt: skip
     assert ids == ["100", "100", "100", "100", "101"]
 
 
-def test_of_too_many_the_one_that_was_idle_longest_goes() -> None:
+def test_the_longest_idle_session_is_evicted_at_the_limit() -> None:
     book = sessions(maximum=2)
     for now, token in enumerate(["0000000a", "0000000b", "0000000a", "0000000c"]):
         process(book, token, now)
@@ -139,7 +148,7 @@ def test_of_too_many_the_one_that_was_idle_longest_goes() -> None:
     ]
 
 
-def test_idle_sessions_are_swept() -> None:
+def test_idle_sessions_are_removed() -> None:
     book = sessions()
     process(book, "0000000a", 0.0)
     process(book, "0000000b", 30.0)
@@ -152,13 +161,13 @@ def test_idle_sessions_are_swept() -> None:
     }  # fmt: skip
 
 
-def test_a_location_that_does_not_end_is_an_error_of_the_event() -> None:
+def test_an_unterminated_location_is_an_error_of_the_event() -> None:
     data = process(sessions(), "0000000a", location="[001")["data"]
     assert data["codemsg"] == -1 and data["messages"][-1] == "ERROR: (7312): Failed to process the event"
     assert "output" not in data and "token" not in data
 
 
-def test_a_refused_event_tells_no_more_messages_than_others() -> None:
+def test_the_messages_for_a_refused_event_are_limited_to_50() -> None:
     kept = sessions()
     session = kept.open("0000000a", PROGRAM, [f"WARNING: {n}" for n in range(80)], 0.0)
     asked = read_request(request(**{**LOG, "location": "[001"}))
@@ -167,9 +176,9 @@ def test_a_refused_event_tells_no_more_messages_than_others() -> None:
     assert len(messages) == 50 and messages[-1] == "ERROR: (7312): Failed to process the event"
 
 
-def test_a_ruleset_that_does_not_load_tells_its_faults() -> None:
+def test_a_ruleset_that_does_not_load_reports_its_errors() -> None:
     faults = [Diagnostic(path="r.xml", line=3, found="rule without a description", expected="one")]
-    data = not_loaded(faults)["data"]
+    data = broken_ruleset_reply(faults)["data"]
     assert data["codemsg"] == -1
     assert data["messages"] == [f"ERROR: {faults[0]}", "ERROR: (7311): Failure to initializing session"]
 

@@ -60,7 +60,7 @@ async def ask(path: Path, command: str, **parameters: Any) -> dict[str, Any]:
     return reply
 
 
-def test_a_session_from_its_first_log_to_its_end(tmp_path: Path) -> None:
+def test_a_session_keeps_its_state_from_the_first_log_until_removal(tmp_path: Path) -> None:
     async def script(path: Path) -> None:
         assert path.stat().st_mode & 0o777 == 0o660
         first = (await ask(path, "log_processing", event=LOG, log_format="syslog", location="stdin"))["data"]

@@ -57,7 +57,7 @@ def order(target: str) -> ResponseOrder:
     return ResponseOrder(target=target, name="drop0", payload=b"{}", old=b"old")
 
 
-def test_each_sender_has_an_allowance(caplog: pytest.LogCaptureFixture) -> None:
+def test_each_sender_has_its_own_rate_limit(caplog: pytest.LogCaptureFixture) -> None:
     clock, given = FakeClock(), list[ResponseOrder]()
     lines = AlertLines(Context(manager_name="gate"))
     orders = RuleOrders(CONFIG, lambda said: lines.alert(said, "1.0"), given.append, clock)
@@ -72,7 +72,7 @@ def test_each_sender_has_an_allowance(caplog: pytest.LogCaptureFixture) -> None:
     assert json.loads(given[-1].payload)["parameters"]["alert"]["rule"]["level"] == 3
 
 
-def test_a_reload_changes_what_is_ordered() -> None:
+def test_a_reload_changes_the_active_responses() -> None:
     given: list[ResponseOrder] = []
     orders = RuleOrders(ManagerConfig(), lambda said: b"{}", given.append, FakeClock())
     orders.consider(verdict(), b"{}\n")
@@ -82,7 +82,7 @@ def test_a_reload_changes_what_is_ordered() -> None:
     assert [each.target for each in given] == ["000"]
 
 
-def test_an_agent_that_comes_a_moment_later_gets_its_order(tmp_path: Path) -> None:
+def test_an_agent_that_connects_shortly_after_gets_its_command(tmp_path: Path) -> None:
     async def play() -> None:
         clock, played, stop = FakeClock(), Played(), Stop()
         work = responding(played, clock, tmp_path)
@@ -99,7 +99,7 @@ def test_an_agent_that_comes_a_moment_later_gets_its_order(tmp_path: Path) -> No
     asyncio.run(play())
 
 
-def test_orders_for_one_that_never_comes_are_bounded_and_keep_nobody_waiting(tmp_path: Path) -> None:
+def test_commands_for_an_absent_agent_are_bounded_and_block_no_others(tmp_path: Path) -> None:
     async def play() -> None:
         clock, played, stop = FakeClock(), Played("002"), Stop()
         work = responding(played, clock, tmp_path)
@@ -128,8 +128,8 @@ def test_refusals_of_agents_and_of_this_host_count_as_missed(tmp_path: Path) -> 
         clock = FakeClock()
         work = responding(Played(), clock, tmp_path)
         _, _, text = decode_event(encode_refusal("it's\nodd", "its program is missing"))
-        work.note_refusal("001", text)
-        work.note_refusal("001", b"another line")
+        work.record_refusal_event("001", text)
+        work.record_refusal_event("001", b"another line")
         assert work.missed == 1
         work.take(order("000"))
         await clock.advance(0.1)

@@ -60,7 +60,7 @@ def judged(analyzer: Analyzer, text: str = "a") -> int | None:
 
 
 @in_loop
-async def test_a_burst_goes_on_over_a_reload(home: Home) -> None:
+async def test_a_frequency_count_survives_a_reload(home: Home) -> None:
     ruleset_reloader = RulesetReloader(home, CONFIG, "manager.example")
     swapped: list[Analyzer] = []
     ruleset_reloader.swap = swapped.append
@@ -92,7 +92,7 @@ async def test_events_that_come_while_a_ruleset_is_compiled_are_counted(home: Ho
 
 
 @in_loop
-async def test_a_broken_file_leaves_the_judge_in_place(home: Home) -> None:
+async def test_a_broken_file_leaves_the_analyzer_in_place(home: Home) -> None:
     ruleset_reloader = RulesetReloader(home, CONFIG, "manager")
     before = ruleset_reloader.analyzer
     write_rules(home.root, "<rule>")
@@ -127,7 +127,7 @@ async def test_changed_files_are_followed_with_the_latest_configuration(home: Ho
 
 
 @in_loop
-async def test_what_lasts_is_there_after_a_restart(home: Home) -> None:
+async def test_first_seen_lines_and_stored_logs_survive_a_restart(home: Home) -> None:
     write_rules(home.root, child(104, "<check_diff /><match>kept</match>"))
     ruleset_reloader, clock, stop = RulesetReloader(home, CONFIG, "manager"), FakeClock(), Stop()
     keeping = start(ruleset_reloader.keep(clock, stop), name="keep")
@@ -141,7 +141,7 @@ async def test_what_lasts_is_there_after_a_restart(home: Home) -> None:
 
 
 @in_loop
-async def test_a_memory_that_cannot_be_written_is_told(home: Home) -> None:
+async def test_a_failure_to_save_the_state_is_reported(home: Home) -> None:
     home.queue.mkdir()
     (home.queue / "fts").write_text("no folder")
     ruleset_reloader = RulesetReloader(home, CONFIG, "manager")

@@ -51,7 +51,7 @@ def mend(home: Path, text: str) -> None:
     (home / "etc/rules/local_rules.xml").write_text(text)
 
 
-def test_a_good_ruleset(home: Path) -> None:
+def test_a_valid_ruleset_loads_without_errors(home: Path) -> None:
     store = store_of(home)
     assert (ids(store.first(CONFIG)), store.fault) == ([1, 100001], "")
 
@@ -67,7 +67,7 @@ def test_a_ruleset_that_was_loaded_is_known_to_be_good(home: Path) -> None:
     assert not is_known()
 
 
-def test_while_the_node_runs_a_broken_file_is_refused_and_told(
+def test_a_broken_file_is_refused_and_reported_while_the_node_runs(
     home: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     store = store_of(home)
@@ -115,7 +115,7 @@ def test_the_very_first_start_leaves_the_broken_file_out(home: Path) -> None:
 @pytest.mark.parametrize(
     "content", [b"", b"{", b"[]", b'{"form":2}', b'{"form":1,"decoders":[1],"rules":[],"lists":{}}']
 )
-def test_a_copy_that_cannot_be_read_is_as_none(home: Path, content: bytes) -> None:
+def test_an_unreadable_last_good_copy_is_ignored(home: Path, content: bytes) -> None:
     mend(home, BROKEN)
     (home / "queue/ruleset").mkdir(parents=True)
     (home / "queue/ruleset/last-good.json").write_bytes(content)
@@ -123,7 +123,7 @@ def test_a_copy_that_cannot_be_read_is_as_none(home: Path, content: bytes) -> No
     assert ids(store.first(CONFIG)) == [1] and "left out" in store.fault
 
 
-def test_a_copy_that_does_not_load_any_more_is_as_none(home: Path) -> None:
+def test_a_last_good_copy_that_no_longer_loads_is_ignored(home: Path) -> None:
     mend(home, BROKEN)
     (home / "queue/ruleset").mkdir(parents=True)
     bad = b'{"form":1,"decoders":[],"rules":[["a.xml","<nonsense>"]],"lists":{}}'
@@ -131,7 +131,7 @@ def test_a_copy_that_does_not_load_any_more_is_as_none(home: Path) -> None:
     assert ids(store_of(home).first(CONFIG)) == [1]
 
 
-def test_a_copy_that_cannot_be_kept_hinders_nothing(home: Path) -> None:
+def test_a_failure_to_save_the_copy_does_not_block_loading(home: Path) -> None:
     (home / "queue").write_text("no folder")
     store = store_of(home)
     assert (ids(store.first(CONFIG)), store.fault) == ([1, 100001], "")

@@ -89,7 +89,7 @@ def test_unwritten_events_are_replayed_once(tmp_path: Path, caplog: pytest.LogCa
     assert "no key of agent '002'" in caplog.text and not Home(tmp_path).event_journal.exists()
 
 
-def test_a_fatal_event_is_set_aside_alone_and_stays_banned(tmp_path: Path) -> None:
+def test_an_event_that_crashes_the_node_is_quarantined_alone_and_stays_banned(tmp_path: Path) -> None:
     messages = [numbered(number, b"1:log:" + line(number)) for number in range(100)]
 
     async def play() -> None:
@@ -142,7 +142,7 @@ def test_a_restart_remembers_only_written_events(tmp_path: Path, is_written: boo
     assert alerted(tmp_path) == [line(0)]
 
 
-def test_a_fatal_upload_stops_ending_the_node(tmp_path: Path) -> None:
+def test_an_upload_that_crashes_the_node_is_quarantined(tmp_path: Path) -> None:
     upload = [("1", b"API-Webhook", line(number), 1e9, b"") for number in range(2)]
     Home(tmp_path).logs.mkdir()
 

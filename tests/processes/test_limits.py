@@ -32,13 +32,15 @@ def options(maximum: int = 0, acceptors: int | None = None, analyzers: int | Non
         (MachineLimits(files=100, memory_bytes=GIB, cores=1), options(maximum=1_000_000), 64, 3_072),
     ],
 )
-def test_plans(limits: MachineLimits, given: InternalOptions, acceptors: int, maximum: int) -> None:
+def test_the_plan_derives_acceptors_and_agent_capacity_from_the_limits(
+    limits: MachineLimits, given: InternalOptions, acceptors: int, maximum: int
+) -> None:
     plan = plan_processes(limits, given)
     assert (plan.acceptors, plan.analyzers) == (acceptors, 0)
     assert plan.max_agents == maximum
 
 
-def test_what_is_told() -> None:
+def test_the_plan_describes_its_capacity_and_warns_about_low_limits() -> None:
     plan = plan_processes(BIG, options(maximum=100_000))
     assert plan.words == (
         "This node can hold 100000 agents: 20000 open files a process, 24.0 GiB of memory, 2 cores; 6 acceptors, "
@@ -51,6 +53,6 @@ def test_what_is_told() -> None:
     assert "the memory of this machine is enough for some" in small.warning
 
 
-def test_this_machine_has_limits() -> None:
+def test_the_limits_of_this_machine_are_detected() -> None:
     limits = read_limits()
     assert limits.files >= 256 and limits.cores >= 1 and limits.memory_bytes > 1 << 28

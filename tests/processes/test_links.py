@@ -55,7 +55,7 @@ async def answer(question: m.Request) -> m.Value:
     return None
 
 
-def test_questions_are_answered_each_for_itself(caplog: pytest.LogCaptureFixture) -> None:
+def test_each_request_gets_its_own_response(caplog: pytest.LogCaptureFixture) -> None:
     async def play() -> None:
         hub, child = Side(m.FromAcceptor, answer), Side(m.ToAcceptor, answer)
         await joined(hub.link, child.link)
@@ -82,7 +82,7 @@ def test_questions_are_answered_each_for_itself(caplog: pytest.LogCaptureFixture
 
 
 @pytest.mark.parametrize("nonsense", [b"\xff" * 40, encode_frame(b"\x91\xa3End"), encode_frame(b"\xc0")])
-def test_nonsense_cuts_the_link(nonsense: bytes) -> None:
+def test_invalid_data_closes_the_link(nonsense: bytes) -> None:
     async def play() -> None:
         hub = Side(m.FromAcceptor, answer)
         other = await raw(hub.link)
@@ -94,7 +94,7 @@ def test_nonsense_cuts_the_link(nonsense: bytes) -> None:
     asyncio.run(play())
 
 
-def test_an_answer_to_nothing_is_passed_over() -> None:
+def test_a_response_without_a_request_is_ignored() -> None:
     async def play() -> None:
         hub, child = Side(m.FromAcceptor, answer), Side(m.ToAcceptor, answer)
         await joined(hub.link, child.link)
@@ -108,7 +108,7 @@ def test_an_answer_to_nothing_is_passed_over() -> None:
     asyncio.run(play())
 
 
-def test_an_end_that_does_not_read_is_cut_off() -> None:
+def test_a_peer_that_does_not_read_is_disconnected() -> None:
     async def play() -> None:
         hub = Side(m.FromAcceptor, answer)
         other = await raw(hub.link)
@@ -160,7 +160,7 @@ def test_events_come_in_order_and_in_batches() -> None:
     asyncio.run(play())
 
 
-def test_a_full_outlet_is_felt_at_the_source_and_nothing_is_lost() -> None:
+def test_a_full_receiver_causes_backpressure_and_nothing_is_lost() -> None:
     async def play() -> None:
         room, outlet = Room(), EventSender()
         await joined(room.inlet, outlet)
@@ -185,7 +185,7 @@ def test_a_full_outlet_is_felt_at_the_source_and_nothing_is_lost() -> None:
     asyncio.run(play())
 
 
-def test_what_came_before_the_end_is_handed_on_when_there_is_room() -> None:
+def test_events_received_before_the_close_are_delivered_when_there_is_room() -> None:
     async def play() -> None:
         room, outlet = Room(), EventSender()
         await joined(room.inlet, outlet)
@@ -204,7 +204,7 @@ def test_what_came_before_the_end_is_handed_on_when_there_is_room() -> None:
 
 
 @pytest.mark.parametrize("nonsense", [b"\xff" * 40, encode_frame(b"\x90"), encode_frame(b"\x81\x01\x02")])
-def test_nonsense_cuts_the_stream(nonsense: bytes, caplog: pytest.LogCaptureFixture) -> None:
+def test_invalid_data_closes_the_event_stream(nonsense: bytes, caplog: pytest.LogCaptureFixture) -> None:
     async def play() -> None:
         room = Room()
         other = await raw(room.inlet)

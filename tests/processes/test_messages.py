@@ -93,7 +93,7 @@ PAIRS = [(union, message) for union, samples in SAMPLES.items() for message in s
 
 
 @pytest.mark.parametrize(("union", "message"), PAIRS, ids=lambda each: type(each).__name__)
-def test_what_is_said_is_heard(union: Any, message: m.Message) -> None:
+def test_messages_round_trip(union: Any, message: m.Message) -> None:
     assert m.message_decoder(union)(m.encode_message(message)) == message
 
 
@@ -107,7 +107,7 @@ def test_every_message_has_a_sample() -> None:
 @pytest.mark.parametrize(
     "heard", SAMPLES, ids=["to acceptor", "from acceptor", "to analyzer", "from analyzer"]
 )
-def test_what_the_other_side_does_not_say_is_refused(heard: Any) -> None:
+def test_a_message_of_the_wrong_direction_is_refused(heard: Any) -> None:
     decode = m.message_decoder(heard)
     for union, message in PAIRS:
         if type(message) not in get_args(heard):
@@ -133,7 +133,7 @@ def test_what_the_other_side_does_not_say_is_refused(heard: Any) -> None:
         None,
     ],
 )
-def test_nonsense_is_refused(values: object) -> None:
+def test_a_malformed_message_is_refused(values: object) -> None:
     with pytest.raises(PeerError):
         m.message_decoder(m.FromAcceptor)(msgspec.msgpack.encode(values))
 
@@ -161,7 +161,7 @@ EVENT = st.tuples(
 
 
 @given(st.lists(EVENT, min_size=1, max_size=event_batch.MAX_EVENTS))
-def test_batches_come_back(events: list[event_batch.Event]) -> None:
+def test_event_batches_round_trip(events: list[event_batch.Event]) -> None:
     batch = event_batch.encode_events(events)
     assert event_batch.decode_events(batch) == events
     assert event_batch.count_events(batch) == len(events)
@@ -184,10 +184,10 @@ def test_batches_are_bounded_and_typed(batch: list[Any]) -> None:
 @pytest.mark.parametrize(
     "batch", [b"", b"\x90", b"\xdc\x00\x00", b"\xdc\xff\xff", b"\xdc", b"\x81\x01", b"\xc0"]
 )
-def test_what_is_no_batch_is_not_counted(batch: bytes) -> None:
+def test_counting_an_invalid_batch_is_refused(batch: bytes) -> None:
     with pytest.raises(PeerError):
         event_batch.count_events(batch)
 
 
-def test_a_key_is_not_shown() -> None:
+def test_the_repr_of_a_message_hides_the_agent_key() -> None:
     assert AGENT.key not in repr(m.AgentChanged(replace(AGENT, removed=True)))

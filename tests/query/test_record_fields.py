@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.history.search.match import record_test
+from garrison.history.search.match import build_record_predicate
 from garrison.query.checks import parse_record_query
 from garrison.query.syntax import QueryError
 
@@ -21,8 +21,8 @@ from garrison.query.syntax import QueryError
 )
 def test_a_related_user_matches_with_any_domain(user: str, is_found: bool) -> None:
     alert = {"data": {"dstuser": user}}
-    assert record_test(parse_record_query("related.user=alice"))(alert) is is_found
-    assert record_test(parse_record_query("related.user!=alice"))(alert) is not is_found
+    assert build_record_predicate(parse_record_query("related.user=alice"))(alert) is is_found
+    assert build_record_predicate(parse_record_query("related.user!=alice"))(alert) is not is_found
 
 
 def test_a_timestamp_equal_to_a_day_is_refused() -> None:

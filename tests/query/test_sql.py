@@ -17,8 +17,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.query.checks import Check, FieldKind, check_of
-from garrison.query.evaluator import item_test
+from garrison.query.checks import Check, FieldKind, compile_clause
+from garrison.query.evaluator import make_item_predicate
 from garrison.query.networks import is_in_network, network_pattern
 from garrison.query.sql import DUCKDB, SQLITE, SQLITE_FUNCTIONS, SqlField, Statement, sql_condition
 from garrison.query.syntax import DATABASE_LIST, SEARCH, Clause, Dialect, parse_query
@@ -83,14 +83,14 @@ def databases() -> Iterator[tuple[sqlite3.Connection, duckdb.DuckDBPyConnection]
 @pytest.mark.parametrize("dialect", [SEARCH, DATABASE_LIST], ids=["search", "database list"])
 @settings(max_examples=200, deadline=None)
 @given(data=st.data())
-def test_all_three_accept_the_same_rows(
+def test_the_evaluator_sqlite_and_duckdb_accept_the_same_rows(
     databases: tuple[Any, Any], dialect: Dialect, data: st.DataObject
 ) -> None:
     def check(clause: Clause) -> Check:
-        return check_of(clause, KINDS[clause.field], dialect, AT)
+        return compile_clause(clause, KINDS[clause.field], dialect, AT)
 
     condition = parse_query(data.draw(queries(dialect)), dialect)
-    test = item_test(condition, check, itemgetter)
+    test = make_item_predicate(condition, check, itemgetter)
     expected = [(number,) for number, row in enumerate(ROWS) if test(row)]
     for database, sql_dialect, element in zip(databases, (SQLITE, DUCKDB), ("e.atom", "e"), strict=True):
         fields = {

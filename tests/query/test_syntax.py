@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.console.alerts.rows import equality
-from garrison.query.checks import parse_record_query, record_check
-from garrison.query.evaluator import value_test
+from garrison.console.alerts.rows import build_equality_query
+from garrison.query.checks import compile_record_clause, parse_record_query
+from garrison.query.evaluator import make_value_predicate
 from garrison.query.syntax import Clause, QueryError
 
 
@@ -60,7 +60,7 @@ def test_two_spellings_give_one_tree(text: str, same: str) -> None:
         ("NOT " * 17 + "a=1", 68),
     ],
 )
-def test_a_fault_is_refused_with_its_position(text: str, position: int) -> None:
+def test_a_syntax_error_is_reported_with_its_position(text: str, position: int) -> None:
     with pytest.raises(QueryError, match=f"^at character {position} of the query: "):
         parse_record_query(text)
 
@@ -75,7 +75,7 @@ def test_any_text_is_a_query_or_an_error_with_a_position(text: str) -> None:
 
 @given(st.text("a*?'\"\\ ;,()=é", min_size=1) | st.sampled_from(["null", "a or b", "10.0.0.0/99"]))
 def test_the_link_of_the_console_asks_for_exactly_its_value(value: str) -> None:
-    clause = parse_record_query(equality("a", value))
+    clause = parse_record_query(build_equality_query("a", value))
     assert isinstance(clause, Clause)
-    test = value_test(record_check(clause))
+    test = make_value_predicate(compile_record_clause(clause))
     assert test(value) and not test(f"{value}x") and not test(None)

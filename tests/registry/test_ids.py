@@ -9,7 +9,7 @@ from garrison.registry.ids import TURNS_FOR_S, IdAllocator
 
 
 @given(st.lists(st.booleans(), max_size=60), st.integers(0, 50))
-def test_orders_under_way_never_share_a_number(uses: list[bool], highest: int) -> None:
+def test_concurrent_enrollments_never_share_an_id(uses: list[bool], highest: int) -> None:
     supply, in_hand = IdAllocator(), set()
     for is_used in uses:
         number = supply.take(highest, 0.0)
@@ -21,7 +21,7 @@ def test_orders_under_way_never_share_a_number(uses: list[bool], highest: int) -
     assert in_hand == set(range(highest + 1, highest + 1 + len(in_hand)))
 
 
-def test_what_others_took_meanwhile_is_passed_over() -> None:
+def test_ids_taken_by_other_nodes_are_skipped() -> None:
     supply = IdAllocator()
     first = supply.take(0, 0.0)
     supply.give_back(first)
@@ -30,10 +30,14 @@ def test_what_others_took_meanwhile_is_passed_over() -> None:
     assert (supply.take(5, 0.0), supply.take(5, 0.0)) == (6, 7)
 
 
-def test_nodes_that_meet_take_turns_until_no_order_came_for_a_while() -> None:
+def test_competing_nodes_interleave_ids_until_enrollment_is_idle() -> None:
     supply = IdAllocator()
     first = supply.take(0, 0.0)
-    mine = [supply.take_another(first, 3, 1, 3), supply.take(9, 1.0), supply.take(20, 1.0 + TURNS_FOR_S)]
+    mine = [
+        supply.allocate_after_conflict(first, 3, 1, 3),
+        supply.take(9, 1.0),
+        supply.take(20, 1.0 + TURNS_FOR_S),
+    ]
     assert mine == [4, 7, 10], "every third one, whatever the others have by now"
     later = 1.1 + 2 * TURNS_FOR_S
     assert (supply.take(20, later), supply.take(20, later)) == (21, 22)

@@ -32,7 +32,7 @@ def test_a_file_that_the_node_did_not_write_is_kept_once(tmp_path: Path) -> None
     assert kept(tmp_path) == [FOREIGN, FOREIGN + OWN]
 
 
-def test_an_empty_file_and_one_that_says_the_same_need_no_copy(tmp_path: Path) -> None:
+def test_an_empty_or_identical_file_needs_no_backup_copy(tmp_path: Path) -> None:
     path = tmp_path / "client.keys"
     for content in (b"", b"# nobody yet\n", OWN):
         path.write_bytes(content)
@@ -40,7 +40,7 @@ def test_an_empty_file_and_one_that_says_the_same_need_no_copy(tmp_path: Path) -
     assert kept(tmp_path) == []
 
 
-def test_the_file_of_the_last_run_is_the_nodes_own(tmp_path: Path) -> None:
+def test_the_file_of_the_previous_run_needs_no_backup_copy(tmp_path: Path) -> None:
     path = tmp_path / "client.keys"
     path.write_bytes(FOREIGN)
     store = KeyFileStore(path)

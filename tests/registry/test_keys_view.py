@@ -17,7 +17,7 @@ def test_a_view_is_read_as_it_was_written() -> None:
     assert [agent.revision for agent in view.agents] == [7, 12]
 
 
-def test_a_damaged_line_costs_its_agent_and_the_position() -> None:
+def test_a_damaged_line_drops_its_agent_and_resets_the_position() -> None:
     lines = encode_view(RegistryView(agents=AGENTS, position=12)).splitlines()
     for wrong in (b"{", b'{"revision":x,', lines[1][:-9], lines[1].replace(b'"001"', b'"x"')):
         view, damaged = decode_view(b"\n".join([lines[0], wrong, lines[2]]))

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from garrison.coordination.table_id import TableCopy, encode_table_id, read_table_id, renewed
+from garrison.coordination.table_id import TableCopy, encode_table_id, read_table_id, renew_table_id
 from garrison.core.errors import ClusterUnavailable
 from garrison.registry.keys_view import RegistryView, decode_view, encode_view
 from garrison.registry.model import agent_key
-from garrison.registry.recovery_store import write_back
+from garrison.registry.recovery_store import restore_agents
 from garrison.registry.sync import TABLE_KEY
 from tests.registry.test_store import Node, order, running
 from tests.support.clock import SeededEntropy
@@ -29,7 +29,7 @@ async def renew(hub: Hub, lost: list[TableCopy]) -> None:
     """The last step of a recovery."""
     bucket, entropy = await hub.link("one").bucket("agents"), SeededEntropy(99)
     table = await read_table_id(bucket, TABLE_KEY, entropy)
-    await bucket.put(TABLE_KEY, encode_table_id(renewed(table, lost, entropy)))
+    await bucket.put(TABLE_KEY, encode_table_id(renew_table_id(table, lost, entropy)))
 
 
 def test_a_running_node_keeps_its_agents_when_the_engine_comes_back_empty(tmp_path: Path) -> None:
@@ -73,7 +73,7 @@ def test_a_node_that_starts_with_an_empty_engine_keeps_its_agents_until_a_recove
     asyncio.run(scene())
 
 
-def test_a_view_of_an_earlier_version_is_proven_by_its_keys(tmp_path: Path) -> None:
+def test_a_snapshot_of_an_earlier_version_is_verified_by_its_keys(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one = Node(hub, tmp_path, "one")
@@ -126,7 +126,7 @@ def test_agents_that_vanish_together_stay_until_a_recovery_and_removed_ones_go(t
     asyncio.run(scene())
 
 
-def test_an_older_copy_of_the_engine_takes_no_agent_and_gives_no_id_twice(tmp_path: Path) -> None:
+def test_an_older_nats_copy_removes_no_agent_and_reuses_no_id(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         worker = Node(hub, tmp_path, "worker")
@@ -143,7 +143,7 @@ def test_an_older_copy_of_the_engine_takes_no_agent_and_gives_no_id_twice(tmp_pa
             assert again.registry.kept() == 21
             with pytest.raises(ClusterUnavailable, match="garrison cluster recover"):
                 await again.registry.enroll(order("new"))
-            await write_back(
+            await restore_agents(
                 await hub.link("worker").bucket("agents"),
                 again.registry.records(),
                 again.registry.sync.copy(),

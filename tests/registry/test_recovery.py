@@ -9,7 +9,7 @@ from pathlib import Path
 from garrison.coordination.table_id import TableCopy
 from garrison.core.errors import ClusterUnavailable
 from garrison.registry.model import Agent
-from garrison.registry.recovery_store import plan_recovery, write_back
+from garrison.registry.recovery_store import plan_recovery, restore_agents
 from tests.registry.test_lost_engine import enrolled, renew
 from tests.registry.test_store import Node, order, running
 from tests.support.memory_coordination import Hub
@@ -65,7 +65,7 @@ def test_a_cluster_with_a_new_engine_has_its_agents_back(tmp_path: Path) -> None
                 await until(lambda: worker.registry.alarm() and other.registry.alarm())
                 await master.registry.enroll(order("host-5"))
                 hub.lose_answers("worker", 4)  # at every step
-                plan = await write_back(
+                plan = await restore_agents(
                     await hub.link("worker").bucket("agents"), worker.registry.records(), lost
                 )
                 assert len(plan.add) == 700 and len(plan.left) == 2
@@ -81,13 +81,13 @@ def test_a_cluster_with_a_new_engine_has_its_agents_back(tmp_path: Path) -> None
     asyncio.run(scene())
 
 
-def test_an_engine_that_stays_away_is_told(tmp_path: Path) -> None:
+def test_recovery_fails_with_an_error_if_nats_stays_unavailable(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         bucket = await hub.link("one").bucket("agents")
         hub.cut("one")
         try:
-            await write_back(bucket, FORMER, TableCopy())
+            await restore_agents(bucket, FORMER, TableCopy())
         except ClusterUnavailable:
             return
         raise AssertionError("nothing was written, and nobody was told")

@@ -59,7 +59,7 @@ def order(name: str, **more: object) -> NewAgent:
     return NewAgent(name=name, **more)  # type: ignore[arg-type]
 
 
-def test_an_agent_enrolled_here_is_known_there_and_in_the_key_file(tmp_path: Path) -> None:
+def test_an_agent_enrolled_on_one_node_is_known_on_another_and_in_its_key_file(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -104,7 +104,7 @@ def test_thousands_of_enrollments_over_three_nodes_never_share_an_id_or_a_name(t
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_lost_answers_and_cuts_at_every_step_leave_one_agent_a_name(tmp_path: Path, seed: int) -> None:
+def test_lost_responses_and_partitions_leave_one_agent_per_name(tmp_path: Path, seed: int) -> None:
     async def scene() -> None:
         hub, dice = Hub(), random.Random(seed)
         nodes = [Node(hub, tmp_path, name) for name in ("one", "two", "three")]
@@ -254,7 +254,7 @@ def test_an_import_keeps_ids_and_keys_and_can_be_repeated(tmp_path: Path) -> Non
     asyncio.run(scene())
 
 
-def test_two_nodes_that_take_over_the_same_file_at_once_end_with_each_agent_once(tmp_path: Path) -> None:
+def test_two_nodes_that_import_one_file_at_once_add_each_agent_once(tmp_path: Path) -> None:
     text = "".join(f"{number:03} host{number} any {'k' * 64}\n" for number in range(1, 300))
 
     async def scene() -> None:
@@ -284,7 +284,7 @@ def test_a_key_file_that_was_there_before_the_first_start_is_found_and_kept(tmp_
     asyncio.run(scene())
 
 
-def test_unknown_ids_cost_the_engine_a_bounded_number_of_questions(tmp_path: Path) -> None:
+def test_unknown_ids_cause_a_bounded_number_of_nats_lookups(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         node = Node(hub, tmp_path, "one")
@@ -302,7 +302,7 @@ def test_unknown_ids_cost_the_engine_a_bounded_number_of_questions(tmp_path: Pat
     asyncio.run(scene())
 
 
-def test_groups_change_everywhere(tmp_path: Path) -> None:
+def test_a_change_of_groups_reaches_every_node(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -332,7 +332,7 @@ def test_two_changes_of_groups_at_the_same_time_are_both_kept(tmp_path: Path) ->
     asyncio.run(scene())
 
 
-def test_an_agent_that_only_the_view_knows_is_not_made_by_a_change(tmp_path: Path) -> None:
+def test_a_change_does_not_create_an_agent_known_only_to_the_local_snapshot(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         node = Node(hub, tmp_path, "one")
@@ -345,7 +345,7 @@ def test_an_agent_that_only_the_view_knows_is_not_made_by_a_change(tmp_path: Pat
     asyncio.run(scene())
 
 
-def test_a_start_goes_on_from_the_view(tmp_path: Path) -> None:
+def test_a_start_resumes_from_the_local_snapshot(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -382,7 +382,7 @@ def test_a_refused_change_of_groups_changes_nothing(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_a_name_that_was_given_meanwhile_leaves_nothing_of_the_other_agent(tmp_path: Path) -> None:
+def test_an_enrollment_that_loses_a_name_conflict_leaves_no_records(tmp_path: Path) -> None:
     """Three orders in one write; the engine has the name of one of them, which this node has not heard of yet."""
 
     async def scene() -> None:
@@ -432,7 +432,7 @@ def test_an_import_goes_on_when_the_engine_answers_again(tmp_path: Path) -> None
     asyncio.run(scene())
 
 
-def test_after_a_lost_answer_the_agent_is_there_for_who_asked_and_for_nobody_else(tmp_path: Path) -> None:
+def test_after_a_lost_response_only_the_same_requester_gets_the_agent(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
@@ -448,7 +448,7 @@ def test_after_a_lost_answer_the_agent_is_there_for_who_asked_and_for_nobody_els
 
 
 @pytest.mark.parametrize(("nodes", "max_refused", "max_gaps"), [(1, 0, 0), (3, 120, 40)])
-def test_a_crowd_does_not_fight_over_the_next_id(
+def test_concurrent_enrollments_rarely_conflict_over_the_next_id(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: int, max_refused: int, max_gaps: int
 ) -> None:
     """Few records are refused because their id is taken. Without order it would be half the crowd for each agent;

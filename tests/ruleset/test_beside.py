@@ -19,7 +19,7 @@ from garrison.analysis.source import Source, SourceFile, with_files
 from garrison.analysis.starter import moved_ids
 from garrison.analysis.syntax import read_elements
 from garrison.analysis.trace import TracingAnalyzer
-from garrison.cli.ruleset.logtest_jsonl import answer_all
+from garrison.cli.ruleset.logtest_jsonl import analyze_session_logs
 from garrison.ruleset import FOLDER
 from tests.analysis.lab import AT, child, rule
 from tests.support.reference import full_program, reference_path
@@ -71,7 +71,7 @@ def verdicts(answer: dict) -> list[tuple]:
     return [(is_alert, *map(output.get, ("rule", "decoder", "data"))) for is_alert, output in outputs]
 
 
-def test_beside_others_it_loads_without_a_word() -> None:
+def test_the_starter_ruleset_loads_beside_others_without_new_warnings() -> None:
     assert set(both().warnings) == set(full_program().warnings)
     names = {rule.info.id for rule in both().rules} - {rule.info.id for rule in full_program().rules}
     assert len(names) > 100
@@ -83,26 +83,26 @@ def test_beside_others_it_loads_without_a_word() -> None:
 def test_verdicts_of_the_other_ruleset_stay_as_they_are(corpus: str) -> None:
     for line in reference_path(f"ruleset/{corpus}").read_text("utf-8").splitlines():
         case = json.loads(line)
-        alone = answer_all(full_program(), case["logs"], case["location"])
-        beside = answer_all(both(), case["logs"], case["location"])
+        alone = analyze_session_logs(full_program(), case["logs"], case["location"])
+        beside = analyze_session_logs(both(), case["logs"], case["location"])
         if alone["rule_id"] is not None or (alone["decoder"] is not None and not beside["level"]):
             assert verdicts(beside) == verdicts(alone), case["id"]
 
 
 def test_a_stock_rule_keeps_a_line_of_current_software() -> None:
     log = "[Fri Dec 25 12:00:01.123456 2026] [core:notice] [pid 800:tid 800] AH00052: child pid 901 exit signal Segmentation fault (11)"
-    assert answer_all(both(), [log], "stdin")["rule_id"] == "30304"
+    assert analyze_session_logs(both(), [log], "stdin")["rule_id"] == "30304"
 
 
-def test_what_the_others_do_not_know_is_answered_by_ours() -> None:
+def test_starter_rules_match_logs_that_the_other_ruleset_does_not_decode() -> None:
     log = "Nov 25 10:00:00 gate kubelet[411]: E1125 10:00:00.123456     411 server.go:300] "
     log += '"Unable to authenticate the request" err="x509: unknown authority"'
-    assert answer_all(full_program(), [log], "stdin")["decoder"] is None
-    found = answer_all(both(), [log], "stdin")
+    assert analyze_session_logs(full_program(), [log], "stdin")["decoder"] is None
+    found = analyze_session_logs(both(), [log], "stdin")
     assert (found["decoder"], found["rule_id"], found["level"]) == ("kubelet", "202034", 7)
 
 
-def test_our_rules_stand_behind_all_others() -> None:
+def test_starter_rules_are_tried_after_all_others() -> None:
     for path in sorted((FOLDER / "rules").glob("*.xml")):
         for group in read_elements(path.read_bytes(), path.name):
             for element in group.children:
@@ -123,7 +123,7 @@ def test_a_decoder_of_the_site_keeps_its_lines(root: str) -> None:
 
 
 @apart_or_not
-def test_a_decoder_of_the_site_does_not_blind_the_starter_rules(root: str) -> None:
+def test_a_decoder_of_the_site_does_not_hide_logs_from_the_starter_rules(root: str) -> None:
     decoder = '<decoder name="bastion"><program_name>^sshd</program_name></decoder>'
     program = site(root + rule(100010, "<decoded_as>bastion</decoded_as><match>^ticket</match>"), decoder)
     assert ids(program, "sshd[9]: ticket 7", *[GUESS] * 8) == [100010, *[200104] * 7, 200110]
@@ -168,7 +168,7 @@ def test_an_id_of_the_site_means_its_own_rule_and_the_starter_rule_moves(root: s
 
 
 @apart_or_not
-def test_a_count_of_the_site_does_not_switch_off_those_of_the_starter_rules(root: str) -> None:
+def test_a_counting_rule_of_the_site_does_not_disable_starter_correlation(root: str) -> None:
     counting = rule(100001, "<if_matched_sid>200104</if_matched_sid>", 'level="7" frequency="9"')
     logs = [*[GUESS] * 8, GUESS.replace("Failed", "Accepted")]
     assert ids(site(root + counting), *logs) == [*[200104] * 7, 200110, 200112]

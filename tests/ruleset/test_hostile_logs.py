@@ -62,7 +62,7 @@ def pieces(source: bytes) -> list[bytes]:
 
 
 @pytest.mark.parametrize(("place", "source"), [pytest.param(*found, id=found[0]) for found in patterns()])
-def test_pattern_stays_quick(place: str, source: bytes) -> None:
+def test_no_hostile_log_makes_a_starter_pattern_slow(place: str, source: bytes) -> None:
     pattern = compile_pattern(source, "pcre2")
     is_linear = search_like_pcre2(source) is not None
     assert is_linear or is_anchored(source), place

@@ -36,5 +36,5 @@ TEXTS = [
 
 
 @pytest.mark.parametrize("text", TEXTS)
-def test_the_node_still_says_so(text: str) -> None:
+def test_each_log_text_that_a_rule_matches_still_exists_in_the_source(text: str) -> None:
     assert any(text in path.read_text("utf-8") for path in SOURCE.rglob("*.py"))

@@ -44,7 +44,7 @@ def expanded(sample: dict[str, Any]) -> list[tuple[bytes, bytes]]:
 
 
 @pytest.mark.parametrize("sample", list(samples()))
-def test_sample(sample: dict[str, Any]) -> None:
+def test_each_sample_log_gets_its_expected_verdict(sample: dict[str, Any]) -> None:
     compare(sample, expanded(sample))
 
 
@@ -123,19 +123,19 @@ def test_every_rule_has_a_sample_and_a_near_miss() -> None:
     assert rules - misses == set()
 
 
-def test_ids_are_our_own() -> None:
+def test_rule_ids_are_in_the_range_of_the_starter_ruleset() -> None:
     ids = {rule.info.id for rule in starter_program().rules}
     assert len(ids) > 100
     assert all(rule_id < 10 or 200_000 <= rule_id < 210_000 for rule_id in ids)
 
 
-def test_every_technique_is_one_of_attack() -> None:
+def test_every_technique_id_exists_in_the_attack_table() -> None:
     marks = [rule.info.mitre for rule in starter_program().rules if rule.info.mitre is not None]
     assert len(marks) > 100
     assert {name for mark in marks for name in attack_table().unknown(mark)} == set()
 
 
-def test_levels_are_those_of_the_page() -> None:
+def test_rule_levels_follow_the_documented_scale() -> None:
     critical_vulnerability = 203506  # it has the level of its counterpart in 4.x
     assert [rule.info.id for rule in starter_program().rules if rule.info.level > 12] == [
         critical_vulnerability
@@ -144,7 +144,7 @@ def test_levels_are_those_of_the_page() -> None:
     assert all(node_info.mitre is not None or b"agent_flooding" in node_info.groups for node_info in urgent)
 
 
-def test_the_ruleset_loads_without_a_word() -> None:
+def test_the_ruleset_loads_without_warnings() -> None:
     assert starter_program().warnings == ()
 
 

@@ -49,7 +49,7 @@ def play(folder: Path, lab: SigmaLab, count: int, **lookups: Any) -> tuple[list[
     return [json.loads(line) for line in lines], [order.name for order in given]
 
 
-def test_one_further_alert_names_all_rules(tmp_path: Path) -> None:
+def test_one_extra_alert_names_all_matching_sigma_rules(tmp_path: Path) -> None:
     (first, second), responses = play(tmp_path, SigmaLab(*RULES), 1)
     assert second["rule"] == {
         "level": 12,
@@ -78,7 +78,7 @@ def test_one_further_alert_names_all_rules(tmp_path: Path) -> None:
     assert responses == ["any0", "mild0"]
 
 
-def test_the_tree_still_sees_brute_force(tmp_path: Path) -> None:
+def test_the_rule_tree_still_detects_brute_force_beside_sigma_rules(tmp_path: Path) -> None:
     before, _ = play(tmp_path / "before", SigmaLab(), 12)
     after, _ = play(tmp_path / "after", SigmaLab(*RULES), 12)
     for alert in (*before, *after):
@@ -88,7 +88,7 @@ def test_the_tree_still_sees_brute_force(tmp_path: Path) -> None:
     assert len(after) == len(before) + 12
 
 
-def test_each_event_of_a_batch_orders_its_own_responses(tmp_path: Path) -> None:
+def test_each_event_of_a_batch_triggers_its_own_responses(tmp_path: Path) -> None:
     assert play(tmp_path / "tree", SigmaLab(), 2)[1] == ["any0"] * 2
     assert play(tmp_path / "pairs", SigmaLab(*RULES), 2)[1] == ["any0", "mild0"] * 2
 

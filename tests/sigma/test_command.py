@@ -107,7 +107,7 @@ def test_update_replaces_the_whole_set_and_undo_exchanges_it(
     assert main(["sigma", "undo"]) == 0 and ids(public) == {"b": 300_001, "c": 300_002}
 
 
-def test_a_doubtful_change_leaves_all_files(
+def test_a_refused_change_leaves_all_files_unchanged(
     public: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     good, bad = write(tmp_path, "c"), write(tmp_path, "bad", source="product: toaster")

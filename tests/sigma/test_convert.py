@@ -49,13 +49,15 @@ LONG = "Write-Host 'some harmless words'\n" * 1_500
         pytest.param(r"{A|re|s: 'Host.*some.*words.*\d'}", LONG + "7", LONG, id="long-expression"),
     ],
 )
-def test_values(selection: str, matching: str, other: str) -> None:
+def test_each_kind_of_value_matches_one_event_and_not_another(
+    selection: str, matching: str, other: str
+) -> None:
     lab = SigmaLab(rule(selection))
     assert (lab.titles(windows(A=matching)), lab.titles(windows(A=other))) == (["found"], [])
     assert lab.analyzer.state.unfinished == 0
 
 
-def test_invalid_bytes_are_characters_and_no_edges() -> None:
+def test_invalid_bytes_match_as_characters_and_not_as_boundaries() -> None:
     lab = SigmaLab(rule("{c-uri: ['/a*z', '/b']}", "category: webserver"))
     line = '192.0.2.1 - - [10/Dec/2026:06:55:46 +0000] "GET {} HTTP/1.1" 200 1'
     assert [lab.titles(line.format(url)) for url in ("/a\udcffz", "/b\udcffc")] == [["found"], []]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.state import transferred
+from garrison.analysis.state import transfer_state
 from tests.sigma.lab import SigmaLab, converted, correlation, rule, windows
 
 BASES = [rule(f"{{Kind|contains: {name}}}", title=name) for name in "ab"]
@@ -44,7 +44,9 @@ def alerts(lab: SigmaLab, events: str) -> str:
         ),
     ],
 )
-def test_correlations(members: str, events: str, expected: str) -> None:
+def test_each_correlation_type_alerts_on_the_expected_events(
+    members: str, events: str, expected: str
+) -> None:
     assert alerts(SigmaLab(correlation(members), *BASES), events) == expected
 
 
@@ -57,7 +59,7 @@ def test_a_correlation_counts_another_one() -> None:
 def test_counts_outlive_a_reload_unless_the_rule_changed(members: str, expected: str) -> None:
     old, new = (SigmaLab(*BASES, correlation(each)) for each in (COUNT, members))
     assert alerts(old, "a:ana a:ana") == ". ."
-    new.analyzer.state = transferred(old.analyzer.state, old.analyzer.program, new.analyzer.program)
+    new.analyzer.state = transfer_state(old.analyzer.state, old.analyzer.program, new.analyzer.program)
     assert alerts(new, "a:ana") == expected
 
 
@@ -79,6 +81,6 @@ def test_a_full_memory_drops_idle_groups_and_counts_them() -> None:
         (BOTH + ", condition: a and not b", "`and`, `or` or `not`"),
     ],
 )
-def test_other_correlations_are_refused(members: str, reason: str) -> None:
+def test_unsupported_correlations_are_refused(members: str, reason: str) -> None:
     conversion = converted(*BASES, correlation(members))
     assert len(conversion.rules) == 2 and reason in conversion.refused[0].reason

@@ -9,7 +9,7 @@ from garrison.analysis.event import Arrival
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
-from garrison.console.texts.silence_rule import SilenceScope, silence_rule
+from garrison.console.texts.silence_rule import SilenceScope, render_silence_rule
 from tests.sigma.lab import converted, correlation, rule, set_file, uuid_of, windows
 
 RULES = converted(
@@ -20,7 +20,7 @@ RULES = converted(
 
 
 def exception(title: str) -> str:
-    return silence_rule(119_000, RULES.rules[uuid_of(title)].id, SilenceScope(host="backup"), "")
+    return render_silence_rule(119_000, RULES.rules[uuid_of(title)].id, SilenceScope(host="backup"), "")
 
 
 def compiled(text: str) -> Program:

@@ -36,7 +36,7 @@ class AgentSide(asyncio.Protocol):
 
     def __init__(self, agent: Agent, at: float) -> None:
         """Counters of a later connection are higher; `at` is its time."""
-        self._key = agent_message.derive(agent.entry)
+        self._key = agent_message.derive_channel_key(agent.entry)
         self._id = agent.id
         self._counters = Counters(int(at * 1000), 0)
         self._frames = FrameReader()
@@ -60,7 +60,9 @@ class AgentSide(asyncio.Protocol):
     def send(self, message: bytes) -> None:
         assert self.end is not None
         self._counters = self._counters.next()
-        sealed = agent_message.seal(message, self._key, CipherMethod.AES, self._counters, 7, prefix=self._id)
+        sealed = agent_message.seal_envelope(
+            message, self._key, CipherMethod.AES, self._counters, 7, prefix=self._id
+        )
         self.end.write(encode_frame(sealed))
 
     async def receive(self, within_s: float) -> bytes | None:

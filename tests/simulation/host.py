@@ -16,11 +16,11 @@ from garrison.cluster.admission.plan import AdmissionLimits
 from garrison.cluster.admission.service import Admission
 from garrison.cluster.agent_commands import AgentCommands
 from garrison.cluster.agent_order_commands import AgentOrderCommands
-from garrison.cluster.balance.commands import BalanceCommands, order_move
+from garrison.cluster.balance.commands import BalanceCommands, move_agents_off_node
 from garrison.cluster.balance.load_report import LoadReport
 from garrison.cluster.balance.service import Balancer, BalancerDependencies
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.drain.commands import DrainCommands, neighbors
+from garrison.cluster.drain.commands import DrainCommands, list_neighbors
 from garrison.cluster.drain.service import Draining
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.group_commands import GroupCommands
@@ -129,13 +129,13 @@ class SimNode:
         )
         self.draining = Draining(
             self.drains, self.agents, clock, node_of=self.coordinator.other_node_of,
-            neighbors=lambda: neighbors(self.presence.nodes(), self.drains.all(), name),
+            neighbors=lambda: list_neighbors(self.presence.nodes(), self.drains.all(), name),
             set_draining=self.admission.set_draining, is_flushed=lambda: True,
         )  # fmt: skip
         balancer_deps = BalancerDependencies(
             lease=self.lease, presence=self.presence, marks=self.drains, status_table=self.status_table,
             members=lambda: config.cluster.nodes, is_connected=self.link.is_connected,
-            order=partial(order_move, self.link, self.agents),
+            order=partial(move_agents_off_node, self.link, self.agents),
         )  # type: ignore[arg-type]  # fmt: skip
         self.balancer = Balancer(config.cluster.balance, balancer_deps, clock)
         self.load = LoadReport(

@@ -24,12 +24,14 @@ def _found_within(seeds: int) -> bool:
     return any(faults_of(run(seed)) for seed in range(seeds))
 
 
-def test_a_holder_that_holds_on_too_long_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_simulation_detects_a_lease_held_too_long(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lease, "HOLD_S", 30.0)
     assert _found_within(40)
 
 
-def test_taking_without_compare_and_set_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_simulation_detects_a_lease_taken_without_compare_and_set(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     async def careless(self: MemoryBucket, key: str, value: bytes, revision: int) -> int:
         return await self.put(key, value)
 

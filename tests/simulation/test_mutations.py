@@ -48,12 +48,12 @@ class BlindLease(Lease):
         self._renewed_at = began
 
 
-def test_a_lease_without_compare_and_set() -> None:
+def test_a_lease_without_compare_and_set_is_detected() -> None:
     said = found(NodeClasses(lease=BlindLease), kinds=("split", "freeze", "flap", "slow"), first=11)
     assert "act as the master" in said or "token" in said
 
 
-def test_a_holder_that_holds_longer_than_candidates_wait() -> None:
+def test_a_lease_held_longer_than_candidates_wait_is_detected() -> None:
     said = found(NodeClasses(patches={"garrison.coordination.lease:HOLD_S": 30.0}), kinds=("split", "freeze"))
     assert "act as the master" in said
 
@@ -65,11 +65,11 @@ class BlindRecordStore(RecordStore):
         record = BucketWrite(key=model.agent_key(agent.id), value=model.encode_agent(agent), revision=0)
         (revision,) = await self._batcher.write([record])
         agent = replace(agent, revision=revision)
-        self._table.take_written(agent)
+        self._table.apply_local_write(agent)
         return agent, 0
 
 
-def test_names_that_are_not_claimed() -> None:
+def test_enrollment_without_a_name_claim_is_detected() -> None:
     node_classes = NodeClasses(patches={"garrison.registry.store:RecordStore": BlindRecordStore})
     said = found(node_classes, agents=8, kinds=("slow",))
     assert "have the name" in said or "was given to" in said or "is lost" in said
@@ -86,7 +86,7 @@ class ForgetfulRegistry(Registry):
         return await self.record_store.change(identity, lambda record: replace(record, groups=after))
 
 
-def test_groups_that_are_changed_from_memory() -> None:
+def test_a_group_change_from_stale_memory_is_detected() -> None:
     said = found(NodeClasses(registry=ForgetfulRegistry), tools=60, kinds=("slow", "split"), first=6)
     assert "was put into" in said or "was taken out of" in said
 
@@ -101,7 +101,7 @@ class HastyRecordStore(RecordStore):
             return agent, 0
 
 
-def test_an_acknowledgement_before_the_engine_has_it() -> None:
+def test_an_acknowledgement_before_the_write_is_detected() -> None:
     node_classes = NodeClasses(patches={"garrison.registry.store:RecordStore": HastyRecordStore})
     said = found(node_classes, agents=8, kinds=("lossy", "split", "engines"), first=2)
     assert "is lost" in said or "was given to" in said
@@ -116,7 +116,7 @@ class TrustingCoordinator(AgentCoordinator):
     def status_changed(self, before: AgentStatus | None, after: AgentStatus) -> None: ...
 
 
-def test_two_nodes_that_serve_one_agent() -> None:
+def test_two_nodes_that_serve_one_agent_are_detected() -> None:
     assert "serve it" in found(NodeClasses(coordinator=TrustingCoordinator), clones=1, faults=0)
 
 
@@ -126,11 +126,11 @@ class KeepingCoordinator(AgentCoordinator):
     def status_changed(self, before: AgentStatus | None, after: AgentStatus) -> None: ...
 
 
-def test_two_sessions_that_nobody_ends_after_healing() -> None:
+def test_duplicate_sessions_after_a_healed_partition_are_detected() -> None:
     assert "serve it" in found(NodeClasses(coordinator=KeepingCoordinator), clones=1, kinds=("split", "slow"))
 
 
-def test_a_drain_without_a_bound() -> None:
+def test_a_drain_without_a_rate_limit_is_detected() -> None:
     def all_at_once(view: drain_serve.DrainView, before: drain_serve.DrainState) -> Any:
         return tuple(view.here), before
 
@@ -138,7 +138,7 @@ def test_a_drain_without_a_bound() -> None:
     assert "agents away within" in found(node_classes, agents=16, tools=40, workers=0, faults=0, first=6)
 
 
-def test_a_balancer_without_a_bound() -> None:
+def test_a_balancer_without_a_move_limit_is_detected() -> None:
     def everybody(nodes: object, candidates: dict[str, Sequence[str]], settings: object) -> Any:
         moves = [balance_serve.Move(agent, node) for node in candidates for agent in candidates[node]]
         return balance_serve.BalancePlan(moves=tuple(moves), loads={}, is_balanced=False)
@@ -147,7 +147,7 @@ def test_a_balancer_without_a_bound() -> None:
     assert "balancing moved" in found(node_classes, agents=10, faults=1, kinds=("clock",), first=3)
 
 
-def test_statuses_that_count_by_the_wall_clock(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_statuses_that_use_the_wall_clock_are_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     def by_time(new: AgentStatus, old: AgentStatus | None) -> bool:
         return old is None or (new.since, new.session) > (old.since, old.session)
 
@@ -155,6 +155,6 @@ def test_statuses_that_count_by_the_wall_clock(monkeypatch: pytest.MonkeyPatch) 
     assert "boards say" in found(NodeClasses(), kinds=("clock", "kill", "host", "split"), clones=0, first=17)
 
 
-def test_without_a_planted_fault_the_same_worlds_end_well() -> None:
+def test_the_same_simulations_pass_without_a_planted_bug() -> None:
     for seed in range(1, 9):
         simulate(seed, node_classes=NodeClasses(), kinds=("split", "freeze", "slow"), clones=1)

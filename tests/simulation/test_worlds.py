@@ -18,7 +18,7 @@ PARTS = 4
 @pytest.mark.parametrize(
     "part", [0, *(pytest.param(part, marks=pytest.mark.long) for part in range(1, PARTS))]
 )
-def test_every_world_ends_well(part: int) -> None:
+def test_every_simulated_cluster_keeps_its_invariants(part: int) -> None:
     first, after = (1 + number * RUNS // PARTS for number in (part, part + 1))
     told, steps = run_some(first, after - first, {})
     assert not told, "\n".join(told)
@@ -28,7 +28,7 @@ def test_every_world_ends_well(part: int) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("work", range(1, 9))
-def test_a_crash_at_every_step_of_a_piece_of_work(work: int) -> None:
+def test_invariants_hold_after_a_crash_at_any_step_of_an_operation(work: int) -> None:
     """Enrollments, groups and assignments: the node is killed after one step, after two, and so on up to 39."""
     small: dict[str, Any] = {
         "workers": 0,
@@ -44,7 +44,7 @@ def test_a_crash_at_every_step_of_a_piece_of_work(work: int) -> None:
     assert not wrong, "\n".join(wrong)
 
 
-def test_the_same_seed_gives_the_same_world() -> None:
+def test_the_same_seed_gives_the_same_simulation() -> None:
     told: list[list[str]] = [[], []]
     worlds = [simulate(11, say=lines.append) for lines in told]
     assert told[0] == told[1] and worlds[0].loop.steps == worlds[1].loop.steps

@@ -10,7 +10,7 @@ from msgspec import UNSET, UnsetType, inspect
 
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.core.clock import SystemClock
-from garrison.core.rpc import TABLE, Request, Via, convert, decode_request, plain
+from garrison.core.rpc import TABLE, Request, Via, convert, decode_request, to_json_values
 
 
 def kind_named(name: str, via: Via = Via.SOCKET) -> type[Request[Any]]:
@@ -22,14 +22,14 @@ def arguments_of(question: Request[Any]) -> dict[str, Any]:
     """The plain members of a question that are set, without the account."""
     return {
         name: value
-        for name, value in plain(question).items()
+        for name, value in to_json_values(question).items()
         if value not in (None, "") and name != "asked_by"
     }
 
 
 async def command(dispatcher: Dispatcher, name: str, given: Mapping[str, Any], who: str = "?") -> Any:
     """The plain answer that a tool on the dispatcher's node gets."""
-    return plain(await dispatcher.run(decode_request(dict(given), kind_named(name)), who))
+    return to_json_values(await dispatcher.run(decode_request(dict(given), kind_named(name)), who))
 
 
 def dependencies(link: Any, lease: Any = None, **parts: Any) -> Any:
@@ -40,8 +40,8 @@ def dependencies(link: Any, lease: Any = None, **parts: Any) -> Any:
 def filled(values: Any, kind: Any) -> Any:
     """The values as `kind`; required members that they lack are zero or empty."""
     if type(values) is kind:
-        return convert(plain(values), kind)
-    return convert(_filled(plain(values), inspect.type_info(kind)), kind)
+        return convert(to_json_values(values), kind)
+    return convert(_filled(to_json_values(values), inspect.type_info(kind)), kind)
 
 
 def _filled(value: Any, kind: inspect.Type) -> Any:

@@ -14,7 +14,9 @@ SEEDS = (1, 2, 3)
 
 
 @pytest.mark.parametrize("path", sorted(Path(__file__).parent.glob("*.txt")), ids=lambda path: path.stem)
-def test_the_story_gives_its_output(path: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
+def test_each_transcript_gives_its_recorded_output(
+    path: Path, tmp_path: Path, pytestconfig: pytest.Config
+) -> None:
     if pytestconfig.getoption("rewrite"):
         path.write_text(play(path.read_text(), tmp_path / "rewrite", SEEDS[0]))
     recorded = path.read_text()

@@ -9,7 +9,7 @@ from typing import Any
 
 from msgspec.structs import asdict
 
-from garrison.core.rpc import TABLE, convert, plain
+from garrison.core.rpc import TABLE, convert, to_json_values
 from garrison.vulnerabilities.rpc import FindingFilter, FindingQuery
 from tests.api.lab import furnish
 from tests.support.api.node import api_node
@@ -20,7 +20,7 @@ ROOT = "/x/v1/vulnerabilities"
 
 async def play(lab: FindingLab) -> None:
     def answer(kind: type, given: dict[str, Any]) -> object:
-        return plain(lab.ask(kind, **asdict(convert(given["wanted"], FindingFilter))))
+        return to_json_values(lab.ask(kind, **asdict(convert(given["wanted"], FindingFilter))))
 
     async with api_node(lab.root) as node:
         furnish(node)

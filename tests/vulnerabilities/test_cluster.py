@@ -77,7 +77,7 @@ async def play(nodes: Cluster, agent: Agent) -> None:
 
 @pytest.mark.engine
 @pytest.mark.long
-def test_from_a_feed_to_a_decision(tmp_path: Path) -> None:
+def test_feed_import_findings_and_decisions_work_on_real_nodes(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3, start=False, has_api=True) as nodes:
         with (nodes["m2"].home / "etc/local_internal_options.conf").open("a") as options:
             options.write("garrison.acceptors=1\ngarrison.analyzers=1\n")

@@ -15,12 +15,12 @@ import httpx2
 import pytest
 from msgspec.structs import replace
 
-from garrison.cli.backup.take_over import TakeoverReport, place_files
+from garrison.cli.backup.take_over import TakeoverReport, write_missing_files
 from garrison.cli.main import main
 from garrison.config.parse import parse_manager
 from garrison.core.errors import ConfigError
 from garrison.vulnerabilities import folder_store
-from garrison.vulnerabilities.feed_policy import check_successor, source_statuses
+from garrison.vulnerabilities.feed_policy import source_statuses, validate_replacement_feed
 from garrison.vulnerabilities.feeds import build_store
 from garrison.vulnerabilities.feeds.download_client import download_source
 from garrison.vulnerabilities.feeds.file_store import FeedFile, FeedWriter
@@ -28,7 +28,7 @@ from garrison.vulnerabilities.feeds.model import FeedError, FeedSummary, SourceS
 from garrison.vulnerabilities.feeds.scores import base_score
 from garrison.vulnerabilities.feeds.sources import zstd
 from garrison.vulnerabilities.rpc import PublishedFeed, PublishFeed
-from garrison.vulnerabilities.verdicts.rows import PackageQuery, case_of
+from garrison.vulnerabilities.verdicts.rows import PackageQuery, make_package_case
 from garrison.vulnerabilities.verdicts.subject import HostPlatform, InstalledPackage, idle_kernel_reason
 from tests.vulnerabilities.lab import KEY, A, B, C, day, make_feed, tracker
 
@@ -37,7 +37,9 @@ CURL = json.dumps(tracker(curl={A: "1-2"})).encode()
 
 def judged(feed: Path, name: str, version: str, system: str = "debian 12", **more: str) -> str:
     return ": ".join(
-        case_of(FeedFile(feed), PackageQuery(*system.split(), version, A, name, **more)).verdict(A)[:2]
+        make_package_case(FeedFile(feed), PackageQuery(*system.split(), version, A, name, **more)).verdict(A)[
+            :2
+        ]
     )
 
 
@@ -58,7 +60,7 @@ def test_each_changed_byte_and_each_cut_is_refused(tmp_path: Path) -> None:
                 FeedFile(changed)
 
 
-def test_the_stored_sort_keys_belong_to_the_format(tmp_path: Path) -> None:
+def test_stored_sort_keys_keep_their_exact_bytes(tmp_path: Path) -> None:
     """Other keys need a new FEED_FORMAT, because existing files hold these."""
     entry = FeedFile(make_feed(tmp_path)).index("debian:12")["curl"]
     assert entry.safe_from == b"\0\x02\x011\x02\x02\x013\x02"
@@ -90,7 +92,9 @@ def test_a_zstandard_archive_is_read_and_a_cut_one_is_refused(tmp_path: Path) ->
         make_feed(tmp_path, {"debian/a.tar.zst": packed[:-1]})
 
 
-def test_doubt_is_never_a_guess(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_uncertain_data_gives_a_no_data_verdict_with_a_reason(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(build_store, "MAX_STATEMENTS", 2)
     first = tracker(curl={A: "1-2"}, tar={A: "1-2"}, vim={A: "soon"}, huge=dict.fromkeys((A, B, C), ""))
     warnings: list[str] = []
@@ -114,7 +118,7 @@ def test_doubt_is_never_a_guess(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         assert verdict.startswith("no data") and "cannot be judged" in verdict and why in verdict
 
 
-def test_origins_of_apk_and_vendors_of_rpm(tmp_path: Path) -> None:
+def test_apk_packages_match_by_origin_and_rpm_packages_by_vendor(tmp_path: Path) -> None:
     fix = {
         "package": {"ecosystem": "AlmaLinux:9", "name": "nginx"},
         "ranges": [{"events": [{"introduced": "0"}, {"fixed": "2-1.el9"}]}],
@@ -148,11 +152,13 @@ def test_origins_of_apk_and_vendors_of_rpm(tmp_path: Path) -> None:
         ("debian:12", "6.1.0-9-amd64", "linux-image-6.1.0-9-amd64-unsigned", "6.1.27-1", True),
     ],
 )
-def test_the_running_kernel(release: str, kernel: str, name: str, version: str, runs: bool) -> None:
+def test_the_running_kernel_is_distinguished_from_other_installed_kernels(
+    release: str, kernel: str, name: str, version: str, runs: bool
+) -> None:
     assert (idle_kernel_reason(HostPlatform(release, kernel), InstalledPackage(name, version)) == "") == runs
 
 
-def test_a_base_score_leaves_out_the_threat() -> None:
+def test_a_base_score_ignores_threat_metrics() -> None:
     assert base_score("CVSS:4.0/AV:N/AC:L/AT:N/PR:N/UI:N/VC:H/VI:H/VA:H/SC:N/SI:N/SA:N/E:U") == 9.3
 
 
@@ -171,17 +177,17 @@ def published(built: int = 5, data: int = 5, source: str = "debian", signer: str
         ({"source": "kev"}, "lacks the source debian", {"allows_older": True}),
     ],
 )
-def test_a_doubtful_successor_needs_consent(
+def test_a_suspicious_replacement_feed_needs_confirmation(
     change: dict[str, Any], text: str, consent: dict[str, Any]
 ) -> None:
     with pytest.raises(FeedError, match=text):
-        check_successor(published(), PublishFeed(published(**change)))
-    check_successor(published(), PublishFeed(published(**change), **consent))
+        validate_replacement_feed(published(), PublishFeed(published(**change)))
+    validate_replacement_feed(published(), PublishFeed(published(**change), **consent))
 
 
-def test_times() -> None:
+def test_a_future_feed_is_refused_and_a_source_past_its_age_limit_is_old() -> None:
     with pytest.raises(FeedError, match="future"):
-        check_successor(None, PublishFeed(published(built=8)))
+        validate_replacement_feed(None, PublishFeed(published(built=8)))
     cases = [("debian", 6, 86400), ("debian", 7, 86400), ("debian", 7, 0), ("microsoft", 30, 86400)]
     old = [
         source_statuses(published(source=name).summary, day(at), age_s)[0].is_old for name, at, age_s in cases
@@ -189,7 +195,9 @@ def test_times() -> None:
     assert old == [False, True, False, False]
 
 
-def test_former_feeds_thin_out_evenly(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_former_feeds_are_pruned_to_evenly_spaced_copies(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(folder_store, "MAX_KEPT_BYTES", 6)
     (tmp_path / folder_store.SHARED).mkdir(parents=True)
     (tmp_path / folder_store.part_path("p")).write_bytes(b"x")
@@ -225,7 +233,9 @@ def test_a_fetch_needs_a_signer() -> None:
         parse_manager("<ossec_config><feeds><url>https://example.org/f</url><signer/></feeds></ossec_config>")
 
 
-def test_judge_answers_each_wrong_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_judge_command_reports_each_invalid_line(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     row = {
         "distribution": "debian",
         "release": "12",
@@ -248,7 +258,7 @@ def test_judge_answers_each_wrong_line(tmp_path: Path, capsys: pytest.CaptureFix
     ("status", "verdict"),
     [("affected", "affected"), ("under_investigation", "no data"), ("not_affected", "no data")],
 )
-def test_vex_beside_an_open_range(tmp_path: Path, status: str, verdict: str) -> None:
+def test_vex_and_an_open_range_give_the_expected_verdict(tmp_path: Path, status: str, verdict: str) -> None:
     package = {
         "package": {"ecosystem": "Ubuntu:24.04:LTS", "name": "curl"},
         "ranges": [{"events": [{"introduced": "0"}]}],
@@ -282,12 +292,12 @@ def test_a_restore_keeps_the_present_feed_without_a_conflict(tmp_path: Path) -> 
     done = TakeoverReport()
     for name in ("a", "b"):
         files = dict.fromkeys((folder_store.FEED, folder_store.part_path(name * 64)), name.encode())
-        place_files(tmp_path, files, done, is_tried=False)
+        write_missing_files(tmp_path, files, done, is_tried=False)
     assert (done.files, done.left) == (2, [])
     assert [each.read_text() for each in (tmp_path / folder_store.SHARED).iterdir()] == ["a", "a"]
 
 
-def test_a_folder_is_no_feed(tmp_path: Path) -> None:
+def test_a_folder_is_refused_as_a_feed(tmp_path: Path) -> None:
     with pytest.raises(FeedError, match=f"{tmp_path.name} is not a feed"):
         FeedFile(tmp_path)
 
@@ -401,7 +411,7 @@ def test_a_source_with_a_date_in_the_future_counts_with_the_date_of_its_build() 
     (source,) = present.summary.sources
     summary = replace(present.summary, sources=(replace(source, date=day(999).date()),))
     same_day = replace(new.summary, sources=(replace(source, date=summary.built.date()),))
-    check_successor(replace(present, summary=summary), PublishFeed(replace(new, summary=same_day)))
+    validate_replacement_feed(replace(present, summary=summary), PublishFeed(replace(new, summary=same_day)))
     assert source_statuses(summary, day(100), 86400)[0].is_old
 
 
@@ -416,7 +426,7 @@ def test_the_first_and_the_two_newest_feeds_stay_however_large(
     for feed in feeds:
         folder.assemble(feed)
     assert folder.copies() == [folder.copy_of(feeds[n]) for n in (0, 2, 3)]
-    assert folder.known_at(day(2)) == folder.copy_of(feeds[2])
+    assert folder.find_copy_as_of(day(2)) == folder.copy_of(feeds[2])
 
 
 @pytest.mark.parametrize(("source", "ecosystem"), [("debian", "Debian:12"), ("alpine", "Alpine:v3.22")])

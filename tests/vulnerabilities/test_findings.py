@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from garrison.agent.inventory.tables import keyed_rows
 from garrison.agent.states.table import decode_reply
-from garrison.cli.ruleset.logtest_jsonl import answer_all
+from garrison.cli.ruleset.logtest_jsonl import analyze_session_logs
 from garrison.core.errors import Refused
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities import exports
@@ -58,7 +58,7 @@ def decision(cve: str = B, kind: str = "false", **more: Any) -> FindingDecision:
     return FindingDecision(cve=cve, kind=kind, reason="checked", **more)
 
 
-def test_the_fleet_by_exploitation_hosts_and_updates(lab: FindingLab) -> None:
+def test_fleet_findings_are_ranked_by_exploitation_hosts_and_updates(lab: FindingLab) -> None:
     assert [(each.cve, each.hosts) for each in lab.ask(ListCves).items] == [(A, 1), (C, 1), (B, 3)]
     assert lab.ask(ListCves, sort="hosts").items[0].cve == B
     (update,) = lab.ask(ListPackageUpdates).items
@@ -85,7 +85,7 @@ def test_the_fleet_by_exploitation_hosts_and_updates(lab: FindingLab) -> None:
     )
 
 
-def test_filters_and_pages(lab: FindingLab) -> None:
+def test_findings_are_filtered_and_paged(lab: FindingLab) -> None:
     lab.host(5, deb("curl", "1-2"))
     assert [each for offset in range(7) for each in found(lab, offset=offset, limit=1)] == found(lab)
     assert found(lab, exploited=True) == found(lab, search="overFLOW") == found(lab, cve=A) == [(1, A)]
@@ -107,7 +107,7 @@ def test_since_survives_an_update_without_the_fix_but_not_one_with_it(lab: Findi
     assert [each.findings for each in lab.ask(ShowFindingTrend, days=12).days] == [0, 5, 5, 4, 4, *[5] * 7]
 
 
-def test_a_kernel_counts_until_the_reboot(lab: FindingLab) -> None:
+def test_a_kernel_finding_stays_open_until_the_reboot(lab: FindingLab) -> None:
     lab.host(
         5,
         *(
@@ -128,7 +128,7 @@ def test_a_kernel_counts_until_the_reboot(lab: FindingLab) -> None:
     assert lab.alerts() == [("005", D, "Solved")]
 
 
-def test_the_knowledge_of_today_and_of_then(lab: FindingLab) -> None:
+def test_past_findings_use_either_the_current_or_the_historical_feed(lab: FindingLab) -> None:
     lab.alerts()
     lab.use(
         make_feed(lab.root, {"debian/tracker.json": tracker(curl={A: "1-2", B: "1-3"}, tar={D: ""})}), day(5)
@@ -167,7 +167,7 @@ def test_a_decision_closes_the_findings_of_its_scope(
     assert from_openvex(to_openvex([decision(**scope)], "me", day(0))) == ([decision(**scope)], 0)
 
 
-def test_openvex_of_others() -> None:
+def test_third_party_openvex_documents_become_decisions() -> None:
     def said(cve: str, product: str, status: str = "not_affected", **more: str) -> dict[str, Any]:
         return {
             "vulnerability": {"name": cve},
@@ -204,14 +204,14 @@ def test_each_change_raises_one_alert(lab: FindingLab, monkeypatch: pytest.Monke
     assert lab.alerts() == []
 
 
-def test_invented_packages_are_bounded(lab: FindingLab, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_findings_of_one_host_are_bounded(lab: FindingLab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(judged, "MAX_HOST_FINDINGS", 4)
     lab.host(5, *(deb("curl", f"0.{number}") for number in range(9)))
     (host,) = lab.ask(ListExposedHosts, agents=[5]).items
     assert host.findings == 4 and "over 4 findings" in host.not_judged[0]
 
 
-def test_exports(lab: FindingLab) -> None:
+def test_findings_are_exported_as_csv_and_cyclonedx(lab: FindingLab) -> None:
     lab.decide(decision())
     (finding,) = lab.ask(ListFindings, agents=[2], state="all").items
     assert (
@@ -224,20 +224,24 @@ def test_exports(lab: FindingLab) -> None:
     ]
     assert entry["affects"] == [{"ref": "pkg:deb/debian/libcurl4@1-2%2Bb1?arch=amd64&distro=debian-12"}]
     assert entry["analysis"] == {"state": "false_positive", "detail": "checked"}
-    assert exports.state_document(finding)["vulnerability"]["scanner"]["condition"] == "Package less than 1-3"
+    assert (
+        exports.to_state_document(finding)["vulnerability"]["scanner"]["condition"] == "Package less than 1-3"
+    )
 
 
-def test_the_rules_of_4_x_take_the_events(lab: FindingLab) -> None:
+def test_finding_events_match_the_stock_rules(lab: FindingLab) -> None:
     (finding,) = lab.ask(ListFindings, cve=A).items
-    events = [exports.alert_event(finding, "Solved")]
+    events = [exports.to_alert_event(finding, "Solved")]
     events += [
-        exports.alert_event(replace(finding, severity=each), "Active") for each in get_args(ShownSeverity)
+        exports.to_alert_event(replace(finding, severity=each), "Active") for each in get_args(ShownSeverity)
     ]
-    rules = [answer_all(full_program(), [each], "vulnerability-detector")["rule_id"] for each in events]
+    rules = [
+        analyze_session_logs(full_program(), [each], "vulnerability-detector")["rule_id"] for each in events
+    ]
     assert rules == ["23502", "23504", "23503", "23504", "23505", "23506"]
 
 
-def test_equal_packages_differ_by_the_running_kernel(lab: FindingLab) -> None:
+def test_equal_packages_get_different_findings_by_running_kernel(lab: FindingLab) -> None:
     for agent, running in ((5, 1), (6, 3), (7, 1)):
         lab.host(
             agent, deb("linux-image-6.1.0-1-amd64", "6.1.1-1", "linux"), release=f"6.1.0-{running}-amd64"
@@ -425,7 +429,7 @@ def test_an_alert_names_the_package_with_the_name_of_its_source(lab: FindingLab)
     )
 
 
-def test_findings_after_the_first_scan_are_not_limited_like_it(
+def test_the_alert_limit_of_the_first_scan_does_not_apply_later(
     lab: FindingLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lab.alerts()

@@ -7,10 +7,10 @@ import pytest
 from garrison.core.rpc import convert
 from garrison.vulnerabilities.decisions import (
     FindingDecision,
-    breadth_problem,
+    describe_broad_decisions,
+    find_superseded,
     from_openvex,
-    stamped,
-    superseded,
+    stamp_decision,
 )
 from tests.vulnerabilities.lab import A, day
 
@@ -35,21 +35,21 @@ def imported(purl: str) -> list[FindingDecision]:
 
 def test_a_former_decision_about_a_name_is_a_problem_until_it_is_made_again() -> None:
     former = convert(STORED, FindingDecision)
-    assert f"{former.id} about {A}" in breadth_problem([former], day(0))
-    assert breadth_problem([stamped(former, "ann", day(0))], day(0)) == ""
+    assert f"{former.id} about {A}" in describe_broad_decisions([former], day(0))
+    assert describe_broad_decisions([stamp_decision(former, "ann", day(0))], day(0)) == ""
 
 
 @pytest.mark.parametrize(
     "members", [{"kind": "false"}, {"agent": "001"}, {"package": ""}, {"until": "2001-01-01"}]
 )
-def test_decisions_that_no_foreign_document_gave_are_no_problem(members: dict[str, str]) -> None:
-    assert breadth_problem([convert(STORED | members, FindingDecision)], day(0)) == ""
+def test_decisions_not_imported_from_a_document_are_no_problem(members: dict[str, str]) -> None:
+    assert describe_broad_decisions([convert(STORED | members, FindingDecision)], day(0)) == ""
 
 
 def test_the_same_statement_replaces_only_its_former_decision() -> None:
     former, other = (convert(STORED | members, FindingDecision) for members in ({}, {"reason": "by hand"}))
-    known = [former, other, stamped(former, "ann", day(0))]
-    assert superseded(known, imported("pkg:apk/alpine/openssl")) == [former]
+    known = [former, other, stamp_decision(former, "ann", day(0))]
+    assert find_superseded(known, imported("pkg:apk/alpine/openssl")) == [former]
 
 
 def test_a_repository_names_its_release_and_a_module_stream_needs_a_version() -> None:

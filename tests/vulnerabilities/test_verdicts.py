@@ -10,18 +10,18 @@ from garrison.vulnerabilities.feeds import build_store
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import AdvisoryStatement, PackageStatement, SourceRecord
 from garrison.vulnerabilities.verdicts.matcher import PackageCase
-from garrison.vulnerabilities.verdicts.package_scope import PackageScope, scope_of
+from garrison.vulnerabilities.verdicts.package_scope import PackageScope, parse_package_scope
 from garrison.vulnerabilities.verdicts.streams import StreamGuide
 from garrison.vulnerabilities.verdicts.subject import (
     HostPlatform,
     InstalledPackage,
     JudgedSubject,
-    foreign_mark,
+    feed_release_name,
+    find_third_party_marker,
     is_kernel_package,
-    release_of,
-    subject_of,
+    make_subject,
 )
-from garrison.vulnerabilities.verdicts.weighing import ComparedVersion, weigh
+from garrison.vulnerabilities.verdicts.weighing import ComparedVersion, decide_verdict
 from garrison.wire.package_versions import version_key
 from tests.vulnerabilities.lab import A, B, C, day, make_feed
 
@@ -124,8 +124,8 @@ EUS = fix("1-2.el9_0.5", branch="9.0")
 def test_statements_give_their_verdict(
     package_format: str, version: str, statements: list[AdvisoryStatement], verdict: str, fixed: str
 ) -> None:
-    keyed = [build_store._keyed(package_format, each) for each in statements]
-    result = weigh(
+    keyed = [build_store._add_version_key(package_format, each) for each in statements]
+    result = decide_verdict(
         keyed, ComparedVersion("curl", version, version_key(package_format, version), package_format)
     )
     assert (result.verdict, result.statement.fixed if result.statement else "") == (verdict, fixed)
@@ -178,7 +178,7 @@ def test_a_module_build_gets_the_statements_of_its_stream(
     ],
 )
 def test_a_release_gets_the_name_of_the_feed(distribution: str, version: str, release: str) -> None:
-    assert release_of(distribution, version) == release
+    assert feed_release_name(distribution, version) == release
 
 
 @pytest.mark.parametrize(
@@ -198,7 +198,7 @@ def test_a_release_gets_the_name_of_the_feed(distribution: str, version: str, re
 def test_a_package_is_judged_by_its_source(
     release: str, package: InstalledPackage, subject: tuple[str, ...]
 ) -> None:
-    assert subject_of(release, package) == subject
+    assert make_subject(release, package) == subject
 
 
 @pytest.mark.parametrize(
@@ -212,8 +212,8 @@ def test_a_package_is_judged_by_its_source(
         ("alpine:3.22", "1-rc1", "Any", ""),
     ],
 )
-def test_a_build_of_another_vendor_has_a_mark(release: str, version: str, vendor: str, mark: str) -> None:
-    assert foreign_mark(JudgedSubject(release, "curl", version), vendor) == mark
+def test_a_build_of_another_vendor_is_recognized(release: str, version: str, vendor: str, mark: str) -> None:
+    assert find_third_party_marker(JudgedSubject(release, "curl", version), vendor) == mark
 
 
 @pytest.mark.parametrize(
@@ -244,4 +244,4 @@ def test_only_packages_of_a_kernel_depend_on_the_running_one(
     ],
 )
 def test_a_purl_names_vendor_and_release_as_the_feed_does(purl: str, vendor: str, release: str) -> None:
-    assert scope_of(f"pkg:{purl}") == PackageScope("a", "rpm", vendor, release)
+    assert parse_package_scope(f"pkg:{purl}") == PackageScope("a", "rpm", vendor, release)

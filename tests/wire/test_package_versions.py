@@ -27,13 +27,13 @@ def test_keys_ascend_and_equal_versions_have_one_key(form: str) -> None:
 @pytest.mark.parametrize(
     "text", ["", "1 2", "1-", "a:1", "1.1:1", "1:1-a:b", "1\n", "١", "\ud800", "1" * 256]
 )
-def test_other_texts_have_no_order(form: str, text: str) -> None:
+def test_an_invalid_version_has_no_sort_key(form: str, text: str) -> None:
     with pytest.raises(UnorderedVersion):
         version_key(form, text)
 
 
 @pytest.mark.skipif(not shutil.which("dpkg"), reason="dpkg is not installed")
-def test_dpkg_agrees() -> None:
+def test_the_version_order_agrees_with_dpkg() -> None:
     chance = random.Random(1)
     texts = ["1" + "".join(chance.choices(["0", "1", "a", "~", "+", ".", "-0"], k=3)) for _ in range(60)]
     for lower, higher in pairwise(sorted(texts, key=dpkg_key)):

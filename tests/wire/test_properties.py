@@ -25,7 +25,7 @@ from garrison.wire.counters import Counters
 from garrison.wire.keepalive import decode_keepalive, encode_keepalive
 
 ENTRY = client_keys.KeyEntry(id="001", name="web01", ip="any", key="a" * 64)
-KEY = agent_message.derive(ENTRY)
+KEY = agent_message.derive_channel_key(ENTRY)
 NAMES = st.from_regex(r"[A-Za-z0-9_-][A-Za-z0-9._-]{1,40}", fullmatch=True)
 METHODS = st.sampled_from(list(CipherMethod))
 
@@ -41,10 +41,12 @@ def test_any_split_of_a_stream_equals_the_whole(envelopes: list[bytes], cuts: li
 
 
 @given(st.binary(min_size=1, max_size=3000), METHODS, st.integers(0, 65535), st.integers(0, 2**32 - 1))
-def test_a_sealed_message_opens(message: bytes, method: CipherMethod, random: int, global_: int) -> None:
+def test_an_encrypted_message_decrypts_to_the_original(
+    message: bytes, method: CipherMethod, random: int, global_: int
+) -> None:
     pair = Counters(global_, 9997)
-    envelope = agent_message.seal(message, KEY, method, pair, random, prefix="001")
-    found = agent_message.classify(envelope)
+    envelope = agent_message.seal_envelope(message, KEY, method, pair, random, prefix="001")
+    found = agent_message.classify_envelope(envelope)
     assert isinstance(found, agent_message.ById) and found.id == "001"
     assert agent_message.open_envelope(found.rest, KEY) == agent_message.OpenedMessage(
         message, method, pair, random
@@ -53,14 +55,14 @@ def test_a_sealed_message_opens(message: bytes, method: CipherMethod, random: in
 
 @settings(max_examples=300)
 @given(st.one_of(st.binary(max_size=400), st.binary(max_size=400).map(lambda tail: b"#AES:" + tail)))
-def test_any_envelope_opens_or_fails_as_a_peer_error(envelope: bytes) -> None:
+def test_any_envelope_decrypts_or_raises_a_peer_error(envelope: bytes) -> None:
     try:
-        found = agent_message.classify(envelope)
+        found = agent_message.classify_envelope(envelope)
         if not isinstance(found, agent_message.ClearPing):
             agent_message.open_envelope(found.rest, KEY)
     except PeerError:
         pass
-    sealed = agent_message.seal(b"1:x:y", KEY, CipherMethod.AES, Counters(0, 1), 1)
+    sealed = agent_message.seal_envelope(b"1:x:y", KEY, CipherMethod.AES, Counters(0, 1), 1)
     assert agent_message.open_envelope(sealed, KEY).message == b"1:x:y"
 
 
@@ -97,7 +99,7 @@ def test_any_request_is_read_or_refused(text: str, password: str | None) -> None
     st.sampled_from([None, "src", "any", "10.0.0.5", "10.1.0.0/16"]),
     st.sampled_from([None, "a" * 40]),
 )
-def test_requests_come_back(name, version, groups, ip, key_hash) -> None:
+def test_enrollment_requests_round_trip(name, version, groups, ip, key_hash) -> None:
     request = enroll_line.EnrollRequest(name=name, version=version, groups=groups, ip=ip, key_hash=key_hash)
     line = enroll_line.encode_request(request)
     read = enroll_line.decode_request(line, password=None, our_version="v4.14.7", allow_higher_versions=False)
@@ -105,7 +107,7 @@ def test_requests_come_back(name, version, groups, ip, key_hash) -> None:
 
 
 @given(st.binary(max_size=300), st.binary(max_size=300))
-def test_events_come_back(location: bytes, text: bytes) -> None:
+def test_events_round_trip(location: bytes, text: bytes) -> None:
     event = event_line.WireEvent("1", location, text)
     message = event_line.encode_event(event)
     if len(message) >= 4:
@@ -123,7 +125,7 @@ PATHS = st.from_regex(r"[A-Za-z0-9_]{1,8}(/[A-Za-z0-9_]{1,8}){0,2}", fullmatch=T
 
 
 @given(st.lists(st.tuples(PATHS, st.binary(max_size=3000).map(lambda data: data.replace(b"\0", b"#!-")))))
-def test_bundles_come_back_in_chunks_that_are_no_control(files: list[tuple[str, bytes]]) -> None:
+def test_bundles_round_trip_in_chunks_that_are_no_control_messages(files: list[tuple[str, bytes]]) -> None:
     data = merged.encode_bundle("web", files)
     assert merged.decode_bundle(data) == files
     chunks = merged.bundle_chunks(data)
@@ -132,13 +134,13 @@ def test_bundles_come_back_in_chunks_that_are_no_control(files: list[tuple[str, 
 
 
 @pytest.mark.parametrize("path", ["../x", "/x", "a//b", "a/../b", ".", "a\\b", "a/./b", "x" * 300, ""])
-def test_bundles_with_a_path_that_leaves_are_refused(path: str) -> None:
+def test_bundles_with_path_traversal_are_refused(path: str) -> None:
     with pytest.raises(PeerError):
         merged.decode_bundle(f"#web\n!1 {path}\nx".encode())
 
 
 @given(NAMES, st.lists(NAMES.map(lambda name: f'"{name}":value'), max_size=4))
-def test_keepalives_come_back(host: str, labels: list[str]) -> None:
+def test_keepalives_round_trip(host: str, labels: list[str]) -> None:
     uname = f"Linux |{host} |6.1 |#1 SMP |x86_64 [Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7"
     text = encode_keepalive(uname, config_sum="c" * 32, labels=labels, merged_sum=None, agent_ip="10.0.0.1")
     found = decode_keepalive(text)
@@ -147,7 +149,7 @@ def test_keepalives_come_back(host: str, labels: list[str]) -> None:
     assert found.labels == ("\n".join(labels) or None) and found.os_codename == "bookworm"
 
 
-def test_a_bomb_is_refused_before_it_is_inflated() -> None:
+def test_a_compression_bomb_is_refused_before_it_is_inflated() -> None:
     from cryptography.hazmat.primitives.ciphers import Cipher
     from cryptography.hazmat.primitives.ciphers.algorithms import AES
     from cryptography.hazmat.primitives.ciphers.modes import CBC
@@ -178,11 +180,13 @@ def test_a_bomb_is_refused_before_it_is_inflated() -> None:
         ("10.0.0.0/99", "10.0.0.1", False),
     ],
 )
-def test_addresses_that_may_use_an_entry(registered: str, source: str, covered: bool) -> None:
-    assert address.covers(registered, source) is covered
+def test_a_registered_address_covers_only_matching_sources(
+    registered: str, source: str, covered: bool
+) -> None:
+    assert address.allows_source(registered, source) is covered
 
 
-def test_sources_have_one_form() -> None:
+def test_source_addresses_are_normalized() -> None:
     assert address.normalize_source("::ffff:10.0.0.1") == "10.0.0.1"
     assert address.normalize_source("2001:db8::5") == "2001:0DB8:0000:0000:0000:0000:0000:0005"
     assert address.parse_registered("10.1.2.3/255.255.0.0") == "10.1.2.3/16"
@@ -206,6 +210,6 @@ def test_any_address_is_read_or_refused(text: str) -> None:
 
 
 def test_a_single_byte_names_no_agent() -> None:
-    assert event_line.agent_in(b"[") == event_line.agent_in(b"x") == ""
+    assert event_line.extract_agent_id(b"[") == event_line.extract_agent_id(b"x") == ""
     with pytest.raises(agent_message.OpenFailure):
-        agent_message.classify(b"!")
+        agent_message.classify_envelope(b"!")

@@ -29,7 +29,7 @@ TAIL = b"\x05\x00\x00\x00#ping"
 
 
 @pytest.mark.parametrize(("header", "source"), [row[1:] for row in HEADERS], ids=[row[0] for row in HEADERS])
-def test_headers_whole_byte_by_byte_and_with_bytes_behind(header: bytes, source: str) -> None:
+def test_a_header_is_parsed_whole_byte_by_byte_and_with_trailing_data(header: bytes, source: str) -> None:
     assert HeaderReader().feed(header + TAIL, "10.0.0.1") == (source, TAIL)
     reader = HeaderReader()
     assert [reader.feed(bytes([byte]), "10.0.0.1") for byte in header[:-1]] == [None] * (len(header) - 1)
@@ -63,7 +63,7 @@ def test_an_invalid_header_ends_the_connection(data: bytes) -> None:
         ),
     )
 )
-def test_any_bytes_are_a_header_or_a_fault_or_wait_within_the_bound(data: bytes) -> None:
+def test_any_bytes_give_a_header_an_error_or_a_bounded_wait(data: bytes) -> None:
     reader = HeaderReader()
     try:
         found = reader.feed(data, "10.0.0.1")

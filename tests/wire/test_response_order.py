@@ -14,7 +14,7 @@ from garrison.wire.response_order import (
     encode_old_order,
     encode_order,
     encode_table,
-    order_for,
+    select_payload_for_version,
 )
 
 FIXED = """restart-ossec0 - restart-ossec.sh - 0
@@ -35,7 +35,7 @@ def test_the_table_begins_with_the_restarts_and_has_each_line_once() -> None:
     assert (last.name, last.executable, last.timeout_s) == drop
 
 
-def test_an_order_is_one_object_without_blanks() -> None:
+def test_a_command_is_encoded_as_one_compact_json_object() -> None:
     alert = b'{"rule":{"id":"5712"},"full_log":"\xc3\xa9"}'
     order = encode_order("node01", "firewall-drop600", ("a", 'b"c'), alert)
     assert order == (
@@ -46,7 +46,7 @@ def test_an_order_is_one_object_without_blanks() -> None:
     assert read is not None and read.command == "firewall-drop600"
 
 
-def test_the_old_form_has_a_word_for_everything() -> None:
+def test_the_legacy_format_has_a_placeholder_for_each_missing_field() -> None:
     subject = ResponseSubject(
         address=b"1.2.3.4", alert_id=b"1795576979.4532", rule_id=5712, location=b"/var/log/auth.log"
     )
@@ -55,7 +55,7 @@ def test_the_old_form_has_a_word_for_everything() -> None:
 
 
 @given(st.binary(), st.binary(), st.binary())
-def test_nothing_of_a_log_becomes_another_word_of_the_old_form(
+def test_log_content_cannot_inject_arguments_into_the_legacy_format(
     user: bytes, location: bytes, file: bytes
 ) -> None:
     old = encode_old_order(
@@ -78,8 +78,8 @@ def test_nothing_of_a_log_becomes_another_word_of_the_old_form(
         ("", None),
     ],
 )
-def test_each_version_gets_its_form(version: str | None, expected: str | None) -> None:
-    found = order_for(version, b'{"a":"it\'s $5!`"}', b"old")
+def test_each_agent_version_gets_its_command_format(version: str | None, expected: str | None) -> None:
+    found = select_payload_for_version(version, b'{"a":"it\'s $5!`"}', b"old")
     assert found == (None if expected is None else expected.encode())
     if found not in (None, b"old"):
         assert json.loads(found or b"")

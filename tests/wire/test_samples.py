@@ -143,10 +143,13 @@ CIPHERTEXTS = {
 
 @pytest.mark.parametrize("method", CipherMethod)
 def test_an_envelope_has_the_bytes_of_the_sample(method: CipherMethod) -> None:
-    key, envelope = agent_message.derive(ENTRY), method.value + bytes.fromhex(CIPHERTEXTS[method])
-    assert agent_message.seal(EVENT, key, method, Counters(7, 19), 321, prefix="042") == b"!042!" + envelope
-    assert agent_message.classify(b"!042!" + envelope) == agent_message.ById("042", envelope)
-    assert agent_message.classify(envelope) == agent_message.ByAddress(envelope)
+    key, envelope = agent_message.derive_channel_key(ENTRY), method.value + bytes.fromhex(CIPHERTEXTS[method])
+    assert (
+        agent_message.seal_envelope(EVENT, key, method, Counters(7, 19), 321, prefix="042")
+        == b"!042!" + envelope
+    )
+    assert agent_message.classify_envelope(b"!042!" + envelope) == agent_message.ById("042", envelope)
+    assert agent_message.classify_envelope(envelope) == agent_message.ByAddress(envelope)
     assert agent_message.open_envelope(envelope, key) == agent_message.OpenedMessage(
         EVENT, method, Counters(7, 19), 321
     )
@@ -169,7 +172,7 @@ def with_checksum(body: bytes) -> bytes:
     ],
 )
 def test_a_damaged_envelope_is_refused_with_the_stock_log_number(plaintext: bytes, log_number: int) -> None:
-    key, padding = agent_message.derive(ENTRY), 16 - len(plaintext) % 16
+    key, padding = agent_message.derive_channel_key(ENTRY), 16 - len(plaintext) % 16
     with pytest.raises(OpenFailure) as failure:
         agent_message.open_envelope(b"#AES:" + key.encrypt_aes(plaintext + bytes([padding]) * padding), key)
     assert (failure.value.number, failure.value.wrong_key) == (log_number, log_number == 1404)
@@ -185,7 +188,7 @@ def test_a_damaged_envelope_is_refused_with_the_stock_log_number(plaintext: byte
 )
 def test_an_envelope_that_cannot_be_decrypted_is_refused(envelope: bytes, reason: str) -> None:
     with pytest.raises(OpenFailure, match=reason):
-        agent_message.open_envelope(envelope, agent_message.derive(ENTRY))
+        agent_message.open_envelope(envelope, agent_message.derive_channel_key(ENTRY))
 
 
 def test_a_frame_over_the_limit_is_refused_but_earlier_frames_are_kept() -> None:
@@ -215,7 +218,7 @@ def test_an_event_escapes_its_location_and_gets_the_agents_name() -> None:
         event_line.encode_internal("1", location, event.text)
         == b"1:[042] (mail-7) any->D|:\\a||b.log:at 10:00"
     )
-    assert event_line.agent_in(location) == "042"
+    assert event_line.extract_agent_id(location) == "042"
 
 
 def test_a_numbered_event_splits_into_number_and_event() -> None:
@@ -230,7 +233,7 @@ def test_an_agent_reports_a_response_that_it_did_not_carry_out() -> None:
 
 
 def test_a_ping_and_a_health_check_get_their_plain_answers() -> None:
-    assert agent_message.classify(b"#ping") == agent_message.ClearPing()
+    assert agent_message.classify_envelope(b"#ping") == agent_message.ClearPing()
     assert health_check.FRAMED_PONG == b"\x05\0\0\0#pong"
     assert [health_check.encode_weight(is_wanted=wanted) for wanted in (True, False)] == [b"100%\n", b"0%\n"]
 

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.wire.syslog_frame import MAX_MESSAGE_BYTES, Framing, SyslogStream, message_of, messages_of
+from garrison.wire.syslog_frame import MAX_MESSAGE_BYTES, Framing, SyslogStream, parse_datagram, parse_message
 
 SAMPLES: list[tuple[str, bytes, list[bytes]]] = [
     ("a line", b"<34>Oct 11 22:14:15 gate su: x\n", [b"Oct 11 22:14:15 gate su: x"]),
@@ -26,7 +26,9 @@ SAMPLES: list[tuple[str, bytes, list[bytes]]] = [
 
 
 @pytest.mark.parametrize(("raw", "messages"), [row[1:] for row in SAMPLES], ids=[row[0] for row in SAMPLES])
-def test_samples(raw: bytes, messages: list[bytes]) -> None:
+def test_samples_are_parsed_whole_byte_by_byte_and_with_trailing_data(
+    raw: bytes, messages: list[bytes]
+) -> None:
     assert SyslogStream().feed(raw) == messages
     stream = SyslogStream()
     assert [found for at in range(len(raw)) for found in stream.feed(raw[at : at + 1])] == messages
@@ -35,7 +37,7 @@ def test_samples(raw: bytes, messages: list[bytes]) -> None:
     assert trailing.end() == [b"rest"]
 
 
-def test_a_connection_that_ends_inside_a_counted_message_keeps_what_came() -> None:
+def test_a_connection_that_ends_inside_a_counted_message_keeps_the_partial_text() -> None:
     stream = SyslogStream()
     assert stream.feed(b"40 <1>cut off") == [] and stream.end() == [b"cut off"]
 
@@ -77,7 +79,7 @@ def test_a_sender_that_uses_one_delimiter_is_understood(
         assert stream.framing is framing
 
 
-def test_each_message_is_there_once_its_sender_is_silent() -> None:
+def test_each_message_is_delivered_when_its_sender_pauses() -> None:
     for delimiter in (b"\0", b""):
         stream = SyslogStream()
         for number in range(3):
@@ -102,14 +104,14 @@ def test_lines_of_a_record_that_ends_with_nul_stay_together() -> None:
     ]
 
 
-def test_messages_of_a_datagram() -> None:
-    assert messages_of(b"<13>two\nlines\n") == [b"two\nlines"]
-    assert messages_of(b"<13>\n") == [] == messages_of(b"")
-    assert messages_of(b"8 <34>abcd") == [b"abcd"]
-    assert messages_of(b"6 <34>ab7 <34>cde") == [b"ab", b"cde"]
-    assert messages_of(b"<13>a\n<14>b\r\n<15>c\0") == [b"a", b"b", b"c"]
-    assert messages_of(b"<13>a\0b <5> c") == [b"a\0b <5> c"]
-    assert len(message_of(b"z" * 70_000)) == MAX_MESSAGE_BYTES
+def test_a_datagram_is_split_into_its_messages() -> None:
+    assert parse_datagram(b"<13>two\nlines\n") == [b"two\nlines"]
+    assert parse_datagram(b"<13>\n") == [] == parse_datagram(b"")
+    assert parse_datagram(b"8 <34>abcd") == [b"abcd"]
+    assert parse_datagram(b"6 <34>ab7 <34>cde") == [b"ab", b"cde"]
+    assert parse_datagram(b"<13>a\n<14>b\r\n<15>c\0") == [b"a", b"b", b"c"]
+    assert parse_datagram(b"<13>a\0b <5> c") == [b"a\0b <5> c"]
+    assert len(parse_message(b"z" * 70_000)) == MAX_MESSAGE_BYTES
 
 
 PIECES = st.sampled_from([b"<1>", b"<34>", b"\n", b"\0", b"\r\n", b"5 ", b"a", b" ", b"9 <3>bcd"])

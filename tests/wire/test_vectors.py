@@ -45,9 +45,9 @@ def entry(line: str) -> client_keys.KeyEntry:
 
 
 @pytest.mark.parametrize("case", cases("key-derivation"))
-def test_key_derivation(case: dict[str, Any]) -> None:
+def test_derived_keys_match_the_vectors(case: dict[str, Any]) -> None:
     line = entry(case["client_keys_line"])
-    key = agent_message.derive(line)
+    key = agent_message.derive_channel_key(line)
     assert key.aes == case["aes_key"].encode() and key.blowfish == case["blowfish_key"].encode()
     assert line.hash() == case["key_hash_sha1"] and line.line() == case["client_keys_line"]
 
@@ -57,12 +57,12 @@ def methods(case: dict[str, Any]) -> CipherMethod:
 
 
 @pytest.mark.parametrize("case", cases("secure-messages"))
-def test_messages_open_and_seal(case: dict[str, Any]) -> None:
-    key = agent_message.derive(entry(case["client_keys_line"]))
+def test_message_encryption_and_decryption_match_the_vectors(case: dict[str, Any]) -> None:
+    key = agent_message.derive_channel_key(entry(case["client_keys_line"]))
     pair = Counters(case["global_counter"], case["local_counter"])
     message = bytes.fromhex(case["message_hex"])
     envelope = bytes.fromhex(case["envelope_hex"])
-    found = agent_message.classify(envelope)
+    found = agent_message.classify_envelope(envelope)
     rest = found.rest if isinstance(found, ById | agent_message.ByAddress) else b""
     prefix = found.id if isinstance(found, ById) else None
     opened = agent_message.open_envelope(rest, key)
@@ -70,7 +70,7 @@ def test_messages_open_and_seal(case: dict[str, Any]) -> None:
     assert opened.random == case["random"]
     if "block" in case:
         assert agent_message.encode_block(message, pair, case["random"]) == case["block"].encode("utf-8")
-    ours = agent_message.seal(message, key, methods(case), pair, case["random"], prefix=prefix)
+    ours = agent_message.seal_envelope(message, key, methods(case), pair, case["random"], prefix=prefix)
     again = agent_message.open_envelope(ours.removeprefix(f"!{prefix}!".encode() if prefix else b""), key)
     assert again == opened
     assert agent_frame.FrameReader().feed(bytes.fromhex(case["tcp_frame_hex"])) == [envelope]
@@ -78,10 +78,10 @@ def test_messages_open_and_seal(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("secure-messages-reject"))
-def test_rejects(case: dict[str, Any]) -> None:
-    key = agent_message.derive(entry(case["client_keys_line"]))
+def test_invalid_envelopes_are_refused_with_the_numbers_of_the_vectors(case: dict[str, Any]) -> None:
+    key = agent_message.derive_channel_key(entry(case["client_keys_line"]))
     envelope = bytes.fromhex(case["envelope_without_id_prefix_hex"])
-    good = agent_message.seal(b"1:x:y", key, CipherMethod.AES, Counters(1, 1), 1)
+    good = agent_message.seal_envelope(b"1:x:y", key, CipherMethod.AES, Counters(1, 1), 1)
     if case["expect"] == "ACCEPT":
         agent_message.open_envelope(envelope, key)
     else:
@@ -96,7 +96,7 @@ def test_rejects(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("counters", "sender"))
-def test_sent_counters(case: dict[str, Any]) -> None:
+def test_sent_counters_match_the_vectors(case: dict[str, Any]) -> None:
     pair = counters.decode_counters(case["file_before"] or "")
     emitted = []
     for _ in range(3):
@@ -114,7 +114,7 @@ def test_sent_counters(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("counters", "receiver"))
-def test_received_counters(case: dict[str, Any]) -> None:
+def test_received_counters_get_the_verdicts_of_the_vectors(case: dict[str, Any]) -> None:
     stored = Counters(*case["stored_before"]) if case["stored_before"] else None
     words = {
         "ACCEPT": CounterVerdict.ACCEPT,
@@ -131,7 +131,7 @@ def test_received_counters(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("tcp-frames"))
-def test_frames(case: dict[str, Any]) -> None:
+def test_frame_parsing_matches_the_vectors(case: dict[str, Any]) -> None:
     writes = [bytes.fromhex(text) for text in case["tcp_writes_hex"] or []]
     if case["name"] == "length-65536-ok":
         writes = [(65536).to_bytes(4, "little") + b"A" * 65536]
@@ -153,7 +153,7 @@ def test_frames(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("client-keys"))
-def test_key_files(case: dict[str, Any]) -> None:
+def test_key_files_are_parsed_and_rewritten_as_in_the_vectors(case: dict[str, Any]) -> None:
     found = client_keys.decode_key_file(case["file"])
     assert [dataclasses.asdict(row) for row in found.entries] == case["live_entries"]
     assert found.highest_id == case["highest_id_seen"]
@@ -162,13 +162,13 @@ def test_key_files(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("names-groups-versions", "names"))
-def test_names(case: dict[str, Any]) -> None:
+def test_name_validation_and_cleaning_match_the_vectors(case: dict[str, Any]) -> None:
     assert names.is_valid_name(case["name"]) == case["valid"]
     assert names.clean_host_name(case["name"]) == case["hostname_after_cleaning"]
 
 
 @pytest.mark.parametrize("case", cases("names-groups-versions", "groups"))
-def test_group_lists(case: dict[str, Any]) -> None:
+def test_group_lists_are_deduplicated_or_refused_as_in_the_vectors(case: dict[str, Any]) -> None:
     try:
         kept = ",".join(names.check_group_syntax(case["groups"]))
     except names.EnrollRefusal as refusal:
@@ -178,7 +178,7 @@ def test_group_lists(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("names-groups-versions", "versions"))
-def test_versions(case: dict[str, Any]) -> None:
+def test_version_comparison_matches_the_vectors(case: dict[str, Any]) -> None:
     assert (
         names.compare_versions(case["first"], case["second"], with_patch=case["compare_patch"])
         == case["result"]
@@ -186,7 +186,7 @@ def test_versions(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("keepalive-parse"))
-def test_keepalives(case: dict[str, Any]) -> None:
+def test_keepalive_parsing_matches_the_vectors(case: dict[str, Any]) -> None:
     found = decode_keepalive(case["control_payload"])
     if case["parsed"] is None:
         assert found is None
@@ -198,7 +198,7 @@ def test_keepalives(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("manager-control"))
-def test_control_at_the_manager(case: dict[str, Any]) -> None:
+def test_control_messages_from_agents_decode_as_in_the_vectors(case: dict[str, Any]) -> None:
     message = case["message"].encode()
     if not control.is_control(message):
         assert "event" in case["kind"]
@@ -225,7 +225,7 @@ ACTIONS = {
 
 
 @pytest.mark.parametrize("case", cases("agent-receive"))
-def test_control_at_the_agent(case: dict[str, Any]) -> None:
+def test_control_messages_from_managers_decode_as_in_the_vectors(case: dict[str, Any]) -> None:
     for message in case["manager_messages"]:
         if isinstance(message, str) and message.startswith("#!-"):
             found = control.decode_from_manager(message.encode())
@@ -239,14 +239,14 @@ def test_control_at_the_agent(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("location-escape", "locations"))
-def test_locations(case: dict[str, Any]) -> None:
+def test_location_escaping_matches_the_vectors(case: dict[str, Any]) -> None:
     location = case["location"].encode()
     assert event_line.escape_location(location) == case["escaped"].encode()
     assert event_line.unescape_location(case["escaped"].encode()) == location
 
 
 @pytest.mark.parametrize("case", cases("location-escape", "queue"))
-def test_the_form_inside_the_manager(case: dict[str, Any]) -> None:
+def test_the_internal_event_format_matches_the_vectors(case: dict[str, Any]) -> None:
     agent = case["agent"]
     event = event_line.WireEvent(*event_line.decode_event(case["message_from_agent"].encode()))
     place = event_line.internal_location(agent["id"], agent["name"], agent["registered_ip"], event.location)
@@ -258,7 +258,7 @@ def test_the_form_inside_the_manager(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("merged-mg"))
-def test_bundles(case: dict[str, Any]) -> None:
+def test_bundle_encoding_matches_the_vectors(case: dict[str, Any]) -> None:
     files = [(file["name"], file["content"].encode()) for file in case["files"]]
     data = merged.encode_bundle(case["first_line_tag"], files)
     assert data == case["merged_text"].encode()
@@ -267,7 +267,7 @@ def test_bundles(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("multigroup", "bundles"))
-def test_bundles_of_lists(case: dict[str, Any]) -> None:
+def test_multigroup_bundles_match_the_vectors(case: dict[str, Any]) -> None:
     folders = [
         (group, {path: text.encode() for path, text in files.items()})
         for group, files in case["input_files"].items()
@@ -280,7 +280,7 @@ def test_bundles_of_lists(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("case", cases("multigroup"))
-def test_hashes_of_lists(case: dict[str, Any]) -> None:
+def test_multigroup_hashes_match_the_vectors(case: dict[str, Any]) -> None:
     assert f"var/multigroups/{merged.group_hash(case['groups'])}" == case["directory"]
 
 
@@ -288,7 +288,7 @@ STATEFUL = ("Invalid group: ", "Maximum multigroup", "Duplicate IP", "Duplicate 
 
 
 @pytest.mark.parametrize("case", cases("enrollment"))
-def test_enrollment_lines(case: dict[str, Any]) -> None:
+def test_enrollment_requests_and_replies_match_the_vectors(case: dict[str, Any]) -> None:
     if "manager_4_13_plus" not in case:
         pytest.skip("a case of the 4.1.5 manager only")
     outcome = case["manager_4_13_plus"]
@@ -328,10 +328,10 @@ def recordings() -> list[Any]:
 
 
 @pytest.mark.parametrize("path", recordings())
-def test_recordings_of_stock_peers(path: Path) -> None:
+def test_recorded_messages_of_stock_peers_decrypt(path: Path) -> None:
     recording = json.loads(path.read_text("utf-8"))
     line = recording.get("manager_client_keys_line") or recording.get("client_keys_line")
-    key = agent_message.derive(entry(line)) if line else None
+    key = agent_message.derive_channel_key(entry(line)) if line else None
     opened_messages = 0
     for event in recording["events"]:
         if "hex" not in event or event["dir"] == "note":
@@ -366,7 +366,7 @@ def read_message(
 ) -> int:
     if recording["transport"] == "tcp":
         (raw,) = agent_frame.FrameReader().feed(raw)
-    found = agent_message.classify(raw)
+    found = agent_message.classify_envelope(raw)
     assert not isinstance(found, agent_message.ClearPing)
     try:
         opened = agent_message.open_envelope(found.rest, key)

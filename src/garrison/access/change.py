@@ -30,7 +30,7 @@ def is_reserved(number: int) -> bool:
     return number < RESERVED_BELOW
 
 
-def _next(security: Security, kind: Kind) -> tuple[int, dict[str, int]]:
+def _next_id(security: Security, kind: Kind) -> tuple[int, dict[str, int]]:
     number = security.highest[kind] + 1
     return number, {**security.highest, kind: number}
 
@@ -45,15 +45,15 @@ def with_member(thing: T, name: str, value: Any) -> T:
     return replace(thing, **changes)
 
 
-def known(security: Security, kind: Kind, numbers: Iterable[int], failures: FailedItems) -> list[int]:
+def existing_ids(security: Security, kind: Kind, numbers: Iterable[int], failures: FailedItems) -> list[int]:
     """The numbers that exist, once each."""
-    found = []
+    existing = []
     for number in dict.fromkeys(numbers):
         if number in getattr(security, kind):
-            found.append(number)
+            existing.append(number)
         else:
             failures.add(str(number), MISSING[kind])
-    return found
+    return existing
 
 
 # -- users ------------------------------------------------------------------------------------------------------
@@ -63,7 +63,7 @@ def add_user(security: Security, name: str, password: str) -> tuple[Security, in
     """Add a user; `password` is the hash. Error 5000 when the name is taken."""
     if security.user_named(name) is not None:
         raise Refused(f"the user {name} exists already", 5000)
-    number, highest = _next(security, "users")
+    number, highest = _next_id(security, "users")
     user = User(id=number, name=name, password=password)
     return replace(with_item(security, "users", number, user), highest=highest), number
 
@@ -91,13 +91,15 @@ def remove(security: Security, kind: Kind, numbers: Sequence[int]) -> Security:
     """Delete the items with all links to them. Tokens that depend on them end."""
     gone = set(numbers)
     left = {number: thing for number, thing in getattr(security, kind).items() if number not in gone}
-    holders = _dependents(security, kind, gone)
+    holders = _find_dependents(security, kind, gone)
     changed = _end_tokens_of(with_member(security, kind, left), holders)
     if kind == "roles":
         return replace(changed, users={n: without_roles(user, gone) for n, user in changed.users.items()})
     if kind in ("policies", "rules"):
         roles = {
-            n: with_member(role, kind, tuple(each for each in getattr(role, kind) if each not in gone))
+            n: with_member(
+                role, kind, tuple(linked_id for linked_id in getattr(role, kind) if linked_id not in gone)
+            )
             for n, role in changed.roles.items()
         }
         return replace(changed, roles=roles)
@@ -112,7 +114,7 @@ def _end_tokens_of(security: Security, holders: dict[str, list[int]]) -> Securit
     return end_tokens(security, users=holders.get("users", ()), roles=holders.get("roles", ()))
 
 
-def _dependents(security: Security, kind: Kind, numbers: set[int]) -> dict[str, list[int]]:
+def _find_dependents(security: Security, kind: Kind, numbers: set[int]) -> dict[str, list[int]]:
     """The users and roles whose tokens depend on these items."""
     match kind:
         case "users":
@@ -127,8 +129,8 @@ def _dependents(security: Security, kind: Kind, numbers: set[int]) -> dict[str, 
 
 def add_role(security: Security, name: str) -> tuple[Security, int]:
     """Add a role. Error 4005 when the name is taken."""
-    _require_free(security.roles.values(), name, None, 4005)
-    number, highest = _next(security, "roles")
+    _require_free_name(security.roles.values(), name, None, 4005)
+    number, highest = _next_id(security, "roles")
     return replace(
         with_item(security, "roles", number, SecurityRole(id=number, name=name)), highest=highest
     ), number
@@ -136,12 +138,12 @@ def add_role(security: Security, name: str) -> tuple[Security, int]:
 
 def rename_role(security: Security, number: int, name: str) -> Security:
     """Rename a role. Error 4005 when the name is taken."""
-    _require_free(security.roles.values(), name, number, 4005)
+    _require_free_name(security.roles.values(), name, number, 4005)
     return with_item(security, "roles", number, replace(security.roles[number], name=name))
 
 
-def _require_free(things: Iterable[Any], name: str, own: int | None, code: int) -> None:
-    if any(each.name == name and each.id != own for each in things):
+def _require_free_name(things: Iterable[Any], name: str, own: int | None, code: int) -> None:
+    if any(other.name == name and other.id != own for other in things):
         raise Refused(f"the name {name} is taken", code)
 
 
@@ -153,12 +155,12 @@ def read_policy(content: dict[str, Any]) -> tuple[tuple[str, ...], tuple[str, ..
     if set(content) != {"actions", "resources", "effect"}:
         raise Refused("policy: it must have exactly the members actions, resources and effect", 4006)
     actions, resources, effect = content["actions"], content["resources"], content["effect"]
-    for each in (actions, resources):
-        if not isinstance(each, list) or not 0 < len(each) <= MAX_POLICY_PARTS:
+    for entries in (actions, resources):
+        if not isinstance(entries, list) or not 0 < len(entries) <= MAX_POLICY_PARTS:
             raise Refused(
                 f"policy: actions and resources must be lists of 1 to {MAX_POLICY_PARTS} texts", 4006
             )
-        if not all(isinstance(one, str) and len(one) <= 512 for one in each):
+        if not all(isinstance(one, str) and len(one) <= 512 for one in entries):
             raise Refused("policy: actions and resources must be lists of texts", 4006)
     actions, resources = [one.lower() for one in actions], [_with_plain_type(one) for one in resources]
     effect = effect.lower() if isinstance(effect, str) else effect
@@ -185,9 +187,9 @@ def _with_plain_type(resource: str) -> str:
 def add_policy(security: Security, name: str, content: dict[str, Any]) -> tuple[Security, int]:
     """Add a policy. Errors 4006, and 4009 when the name or the content is taken."""
     actions, resources, effect = read_policy(content)
-    _require_free(security.policies.values(), name, None, 4009)
+    _require_free_name(security.policies.values(), name, None, 4009)
     _require_new_content(security, actions, resources, effect, None, 4009)
-    number, highest = _next(security, "policies")
+    number, highest = _next_id(security, "policies")
     policy = Policy(id=number, name=name, actions=actions, resources=resources, effect=effect)
     return replace(with_item(security, "policies", number, policy), highest=highest), number
 
@@ -212,21 +214,21 @@ def change_policy(
     """Change a policy. Errors 4006, 4013."""
     policy = security.policies[number]
     if name is not None:
-        _require_free(security.policies.values(), name, number, 4013)
+        _require_free_name(security.policies.values(), name, number, 4013)
         policy = replace(policy, name=name)
     if content is not None:
         actions, resources, effect = read_policy(content)
         _require_new_content(security, actions, resources, effect, number, 4013)
         policy = replace(policy, actions=actions, resources=resources, effect=effect)
-    holders = _dependents(security, "policies", {number})
+    holders = _find_dependents(security, "policies", {number})
     return _end_tokens_of(with_item(security, "policies", number, policy), holders)
 
 
 def add_rule(security: Security, name: str, rule: dict[str, Any]) -> tuple[Security, int]:
     """Add a security rule. Errors 4003, and 4005 when the name or the content is taken."""
-    _require_rule(security, rule, None)
-    _require_free(security.rules.values(), name, None, 4005)
-    number, highest = _next(security, "rules")
+    _require_valid_new_rule(security, rule, None)
+    _require_free_name(security.rules.values(), name, None, 4005)
+    number, highest = _next_id(security, "rules")
     return replace(
         with_item(security, "rules", number, SecurityRule(id=number, name=name, rule=rule)), highest=highest
     ), number
@@ -236,22 +238,22 @@ def change_rule(security: Security, number: int, name: str | None, rule: dict[st
     """Change a security rule. Errors 4003, 4005."""
     changed = security.rules[number]
     if name is not None:
-        _require_free(security.rules.values(), name, number, 4005)
+        _require_free_name(security.rules.values(), name, number, 4005)
         changed = replace(changed, name=name)
     if rule is not None:
-        _require_rule(security, rule, number)
+        _require_valid_new_rule(security, rule, number)
         changed = replace(changed, rule=rule)
     return _end_tokens_of(
-        with_item(security, "rules", number, changed), _dependents(security, "rules", {number})
+        with_item(security, "rules", number, changed), _find_dependents(security, "rules", {number})
     )
 
 
-def _require_rule(security: Security, rule: dict[str, Any], own: int | None) -> None:
+def _require_valid_new_rule(security: Security, rule: dict[str, Any], own: int | None) -> None:
     if not context.is_rule(rule):
         raise Refused(
             "a rule must be one of AND, OR, NOT, FIND, FIND$, MATCH, MATCH$ with its arguments", 4003
         )
-    if any(each.rule == rule and each.id != own for each in security.rules.values()):
+    if any(other.rule == rule and other.id != own for other in security.rules.values()):
         raise Refused("a rule with the same content exists", 4005)
 
 

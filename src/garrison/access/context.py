@@ -36,20 +36,20 @@ def is_rule(rule: Any, depth: int = 0) -> bool:
         return (
             isinstance(inner, list)
             and 0 < len(inner) <= 100
-            and all(is_rule(each, depth + 1) for each in inner)
+            and all(is_rule(operand, depth + 1) for operand in inner)
         )
     if word == "NOT":
         return is_rule(inner, depth + 1)
-    is_look = word in LOOKS and isinstance(inner, dict) and bool(inner) and _size(inner) <= MAX_NODES
-    return is_look and all(_is_pattern_good(text) for text in _texts(inner))
+    is_look = word in LOOKS and isinstance(inner, dict) and bool(inner) and _count_nodes(inner) <= MAX_NODES
+    return is_look and all(_is_pattern_good(text) for text in _iter_strings(inner))
 
 
-def _texts(value: Any) -> Iterator[str]:
+def _iter_strings(value: Any) -> Iterator[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, dict | list):
         for inner in value.values() if isinstance(value, dict) else value:
-            yield from _texts(inner)
+            yield from _iter_strings(inner)
 
 
 def _is_pattern(text: str) -> bool:
@@ -67,66 +67,75 @@ def _is_pattern_good(text: str) -> bool:
     return True
 
 
-def _size(value: Any) -> int:
+def _count_nodes(value: Any) -> int:
     """The number of nested values; MAX_NODES + 1 when `value` is deeper or larger than allowed."""
     count, stack = 0, [(value, 0)]
     while stack:
-        each, depth = stack.pop()
+        node, depth = stack.pop()
         count += 1
         if count > MAX_NODES or depth > MAX_DEPTH:
             return MAX_NODES + 1
-        if isinstance(each, dict):
-            stack += [(inner, depth + 1) for inner in each.values()]
-        elif isinstance(each, list):
-            stack += [(inner, depth + 1) for inner in each]
+        if isinstance(node, dict):
+            stack += [(inner, depth + 1) for inner in node.values()]
+        elif isinstance(node, list):
+            stack += [(inner, depth + 1) for inner in node]
     return count
 
 
 def is_context(context: Any) -> bool:
     """True for an object that is not too deep and not too large."""
-    return isinstance(context, dict) and _size(context) <= MAX_NODES
+    return isinstance(context, dict) and _count_nodes(context) <= MAX_NODES
 
 
-def holds(rule: dict[str, Any], context: dict[str, Any]) -> bool:
+def rule_matches(rule: dict[str, Any], context: dict[str, Any]) -> bool:
     """True when the rule matches the context. Both must have passed `is_rule` and `is_context`."""
     ((word, inner),) = rule.items()
     match word:
         case "AND":
-            return all(holds(each, context) for each in inner)
+            return all(rule_matches(operand, context) for operand in inner)
         case "OR":
-            return any(holds(each, context) for each in inner)
+            return any(rule_matches(operand, context) for operand in inner)
         case "NOT":
-            return not holds(inner, context)
+            return not rule_matches(inner, context)
         case "MATCH" | "MATCH$":
-            return _fits(inner, context, is_whole=word.endswith("$"))
-    return all(_found(name, wanted, context, is_whole=word.endswith("$")) for name, wanted in inner.items())
+            return _value_matches(inner, context, is_whole=word.endswith("$"))
+    return all(
+        _contains_member(name, wanted, context, is_whole=word.endswith("$")) for name, wanted in inner.items()
+    )
 
 
-def _found(name: str, wanted: Any, context: Any, *, is_whole: bool) -> bool:
-    return any(name in place and _fits(wanted, place[name], is_whole=is_whole) for place in _objects(context))
+def _contains_member(name: str, wanted: Any, context: Any, *, is_whole: bool) -> bool:
+    return any(
+        name in place and _value_matches(wanted, place[name], is_whole=is_whole)
+        for place in _iter_objects(context)
+    )
 
 
-def _objects(value: Any) -> Iterator[dict[str, Any]]:
+def _iter_objects(value: Any) -> Iterator[dict[str, Any]]:
     if isinstance(value, dict):
         yield value
         for inner in value.values():
-            yield from _objects(inner)
+            yield from _iter_objects(inner)
     elif isinstance(value, list):
         for inner in value:
-            yield from _objects(inner)
+            yield from _iter_objects(inner)
 
 
-def _fits(wanted: Any, found: Any, *, is_whole: bool) -> bool:
+def _value_matches(wanted: Any, found: Any, *, is_whole: bool) -> bool:
     if isinstance(wanted, dict):
         return isinstance(found, dict) and all(
-            name in found and _fits(inner, found[name], is_whole=is_whole) for name, inner in wanted.items()
+            name in found and _value_matches(inner, found[name], is_whole=is_whole)
+            for name, inner in wanted.items()
         )
     if isinstance(wanted, list):
         if not isinstance(found, list) or (is_whole and len(wanted) != len(found)):
             return False
-        return all(any(_fits(each, one, is_whole=is_whole) for one in found) for each in wanted)
+        return all(
+            any(_value_matches(wanted_element, one, is_whole=is_whole) for one in found)
+            for wanted_element in wanted
+        )
     if isinstance(found, list):
-        return not is_whole and any(_fits(wanted, one, is_whole=is_whole) for one in found)
+        return not is_whole and any(_value_matches(wanted, one, is_whole=is_whole) for one in found)
     if isinstance(wanted, str) and isinstance(found, str) and _is_pattern(wanted):
         return re2.match(wanted[2:-1], found) is not None
     return type(wanted) is type(found) and bool(wanted == found)

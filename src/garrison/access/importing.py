@@ -17,7 +17,7 @@ from garrison.cluster.rpc.recovery import ImportedUsers
 
 def import_users(present: Security, saved: Security, *, is_replacing: bool) -> tuple[Security, ImportedUsers]:
     """Return the data after the import, and the report. An import ends all tokens."""
-    differences = _differences(present, saved)
+    differences = _list_differences(present, saved)
     if not differences:
         return present, ImportedUsers()
     is_new = all(present.highest[kind] < RESERVED_BELOW for kind in KINDS)
@@ -37,10 +37,10 @@ def import_users(present: Security, saved: Security, *, is_replacing: bool) -> t
     )
 
 
-def _differences(present: Security, saved: Security) -> list[str]:
+def _list_differences(present: Security, saved: Security) -> list[str]:
     """Return the names of all that differs, such as `users 'alice'`. A log-out is no difference."""
     names = []
-    for kind, here, there in zip(KINDS, _items(present), _items(saved), strict=True):
+    for kind, here, there in zip(KINDS, _tables_of(present), _tables_of(saved), strict=True):
         for number in sorted({*here, *there}):
             one, other = here.get(number), there.get(number)
             if kind in ("users", "roles") and one is not None and other is not None:
@@ -52,5 +52,5 @@ def _differences(present: Security, saved: Security) -> list[str]:
     return names
 
 
-def _items(security: Security) -> tuple[Mapping[int, Any], ...]:
+def _tables_of(security: Security) -> tuple[Mapping[int, Any], ...]:
     return security.users, security.roles, security.policies, security.rules

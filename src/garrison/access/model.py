@@ -90,14 +90,14 @@ class Security:
 
     def rights(self, roles: Iterable[int]) -> Rights:
         """The combined rights of the roles, in their order."""
-        found = [
+        policies = [
             self.policies[policy]
             for role in roles
             if role in self.roles
             for policy in self.roles[role].policies
             if policy in self.policies
         ]
-        return Rights(found, self.mode)
+        return Rights(policies, self.mode)
 
     def administers(self, roles: Iterable[int]) -> bool:
         """True when a policy of these roles allows changes of roles, policies or security rules, and so any right.
@@ -118,7 +118,7 @@ class Security:
             role
             for role in self._roles_with_rules(user)
             if any(
-                rule in self.rules and context.holds(self.rules[rule].rule, given)
+                rule in self.rules and context.rule_matches(self.rules[rule].rule, given)
                 for rule in self.roles[role].rules
             )
         )
@@ -128,8 +128,8 @@ class Security:
         return (*user.roles, *(self._roles_with_rules(user) if user.allow_run_as else ()))
 
     def _roles_with_rules(self, user: User) -> list[int]:
-        found = [role.id for role in self.roles.values() if role.rules]
-        return [role for role in found if not (user.is_run_as_limited and self.administers([role]))]
+        role_ids = [role.id for role in self.roles.values() if role.rules]
+        return [role for role in role_ids if not (user.is_run_as_limited and self.administers([role]))]
 
     def stamp(self, user: User, roles: Sequence[int]) -> str:
         """A digest of the data behind a token. The token is invalid as soon as the digest changes."""
@@ -162,7 +162,7 @@ def first_security(passwords: Mapping[str, str]) -> Security:
                 policy.id
                 for family in families.split()
                 for policy in policies.values()
-                if policy.name.startswith(f"{family}_") and _is_part(policy.name, family)
+                if policy.name.startswith(f"{family}_") and _is_policy_of_family(policy.name, family)
             ),
             rules=tuple(rules) if number == rights_table.ADMINISTRATOR else (),
         )
@@ -182,7 +182,7 @@ def first_security(passwords: Mapping[str, str]) -> Security:
     return Security(users=users, roles=roles, policies=policies, rules=rules, highest=highest)
 
 
-def _is_part(policy: str, family: str) -> bool:
+def _is_policy_of_family(policy: str, family: str) -> bool:
     return "_" not in policy.removeprefix(f"{family}_")
 
 
@@ -192,7 +192,7 @@ def _is_part(policy: str, family: str) -> bool:
 def encode_security(security: Security) -> bytes:
     """Encode the data as a JSON document."""
     values = {
-        **{kind: [asdict(each) for each in getattr(security, kind).values()] for kind in KINDS},
+        **{kind: [asdict(entry) for entry in getattr(security, kind).values()] for kind in KINDS},
         "highest": dict(security.highest),
         "generation": security.generation,
         "token_s": security.token_s,
@@ -210,29 +210,29 @@ def decode_security(text: bytes) -> Security:
     """
     try:
         values: Any = json.loads(text)
-        users = [_made(User, each, _USER) for each in values["users"]]
-        roles = [_made(SecurityRole, each, _ROLE) for each in values["roles"]]
-        policies = [_made(Policy, each, _POLICY) for each in values["policies"]]
-        rules = [_made(SecurityRule, each, _RULE) for each in values["rules"]]
-        found = Security(
-            users={each.id: each for each in users},
-            roles={each.id: each for each in roles},
-            policies={each.id: each for each in policies} | _built_in_policies(),
-            rules={each.id: each for each in rules},
-            highest={kind: _whole(values["highest"][kind]) for kind in KINDS},
-            generation=_whole(values["generation"]),
-            token_s=_whole(values["token_s"]),
+        users = [_decode_record(User, entry, _USER) for entry in values["users"]]
+        roles = [_decode_record(SecurityRole, entry, _ROLE) for entry in values["roles"]]
+        policies = [_decode_record(Policy, entry, _POLICY) for entry in values["policies"]]
+        rules = [_decode_record(SecurityRule, entry, _RULE) for entry in values["rules"]]
+        security = Security(
+            users={entry.id: entry for entry in users},
+            roles={entry.id: entry for entry in roles},
+            policies={entry.id: entry for entry in policies} | _built_in_policies(),
+            rules={entry.id: entry for entry in rules},
+            highest={kind: _require_int(values["highest"][kind]) for kind in KINDS},
+            generation=_require_int(values["generation"]),
+            token_s=_require_int(values["token_s"]),
             mode=str(values["mode"]),
             change=str(values["change"]),
         )
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         raise PeerError("the security document is damaged") from error
-    if not all(context.is_rule(rule.rule) for rule in found.rules.values()) or found.mode not in (
+    if not all(context.is_rule(rule.rule) for rule in security.rules.values()) or security.mode not in (
         "white",
         "black",
     ):
         raise PeerError("the security document holds an invalid rule or mode")
-    return found
+    return security
 
 
 _USER = {
@@ -252,17 +252,17 @@ _POLICY = {"id": int, "name": str, "actions": tuple, "resources": tuple, "effect
 _RULE = {"id": int, "name": str, "rule": dict}
 
 
-def _made(kind: type[Any], values: Any, types: Mapping[str, type]) -> Any:
-    found, values = {}, {**_LATER, **values}
+def _decode_record(kind: type[Any], values: Any, types: Mapping[str, type]) -> Any:
+    members, values = {}, {**_LATER, **values}
     for name, wanted in types.items():
         value = tuple(values[name]) if wanted is tuple and isinstance(values[name], list) else values[name]
         if type(value) is not wanted:
             raise ValueError(name)
-        found[name] = value
-    return kind(**found)
+        members[name] = value
+    return kind(**members)
 
 
-def _whole(value: Any) -> int:
+def _require_int(value: Any) -> int:
     if type(value) is not int:
         raise ValueError("not a number")
     return value

@@ -28,12 +28,12 @@ class NewerCopy:
 
     def confirms(self, security: Security, user: User) -> bool:
         """True when the newer copy has this user, with the same password and rights."""
-        return _digest(security, user) in self.users
+        return _user_digest(security, user) in self.users
 
 
 def newer_copy_of(security: Security, copy: TableCopy, table: str) -> NewerCopy:
     """Return the note about a node's own data."""
-    users = frozenset(_digest(security, user) for user in security.users.values())
+    users = frozenset(_user_digest(security, user) for user in security.users.values())
     return NewerCopy(table=table, copy=copy, users=users)
 
 
@@ -50,6 +50,6 @@ def decode_newer_copy(text: bytes) -> NewerCopy | None:
         return None
 
 
-def _digest(security: Security, user: User) -> str:
+def _user_digest(security: Security, user: User) -> str:
     parts = [user.name, user.password, user.allow_run_as, security.stamp(user, user.roles)]
     return hashlib.blake2b(json.dumps(parts).encode(), digest_size=16).hexdigest()

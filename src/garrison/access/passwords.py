@@ -40,10 +40,10 @@ def make_password(random: bytes) -> str:
     return "".join(signs)
 
 
-def hashed(password: str, salt: bytes) -> str:
+def hash_password(password: str, salt: bytes) -> str:
     """The hash of a password. It takes about 50 ms of a core and 16 MiB."""
     digest = _scrypt(password, salt, COST, BLOCK, PARALLEL)
-    return f"scrypt${COST}${BLOCK}${PARALLEL}${_text(salt)}${_text(digest)}"
+    return f"scrypt${COST}${BLOCK}${PARALLEL}${_encode_base64(salt)}${_encode_base64(digest)}"
 
 
 def matches(password: str, stored: str) -> bool:
@@ -54,10 +54,10 @@ def matches(password: str, stored: str) -> bool:
         if kind != "scrypt" or not 1 <= numbers[0] <= MAX_COST or numbers[1] * numbers[2] > 64:
             return False
         wanted = base64.b64decode(digest, validate=True)
-        found = _scrypt(password, base64.b64decode(salt, validate=True), *numbers)
+        computed_hash = _scrypt(password, base64.b64decode(salt, validate=True), *numbers)
     except (ValueError, TypeError):
         return False
-    return hmac.compare_digest(found, wanted)
+    return hmac.compare_digest(computed_hash, wanted)
 
 
 UNKNOWN_USER_HASH = "scrypt$14$8$1$bm9ib2R5LW5vYm9keQ==$" + base64.b64encode(bytes(DIGEST_BYTES)).decode()
@@ -76,5 +76,5 @@ def _scrypt(password: str, salt: bytes, cost: int, block: int, parallel: int) ->
     )
 
 
-def _text(data: bytes) -> str:
+def _encode_base64(data: bytes) -> str:
     return base64.b64encode(data).decode()

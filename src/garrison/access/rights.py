@@ -67,8 +67,8 @@ class _Statement:
 
     def fits(self, facts: Facts) -> bool:
         for key, value in self.parts:
-            found = facts.get(key, ())
-            if not found or (value != "*" and value not in found):
+            fact_values = facts.get(key, ())
+            if not fact_values or (value != "*" and value not in fact_values):
                 return False
         return True
 
@@ -88,7 +88,8 @@ class Rights:
         for policy in self.policies:
             for action in policy.actions:
                 self._statements.setdefault(action, []).extend(
-                    _Statement(_parts(resource), policy.effect == "allow") for resource in policy.resources
+                    _Statement(_parse_resource(resource), policy.effect == "allow")
+                    for resource in policy.resources
                 )
 
     def allows(self, action: str, facts: Facts = NOTHING) -> bool:
@@ -107,17 +108,22 @@ class Rights:
         statements = self._statements.get(action, [])
         if not statements:
             return self._default
-        return all(each.is_allowed for each in statements) and (
-            self._default or any(each.covers(kind) for each in statements)
+        return all(statement.is_allowed for statement in statements) and (
+            self._default or any(statement.covers(kind) for statement in statements)
         )
 
     def allows_any(self, action: str) -> bool:
         """False when the action is allowed on no resource at all."""
         statements, kinds = self._statements.get(action, []), ACTIONS[action][1]
-        if any(each.is_allowed and {kind for kind, _ in each.parts} <= set(kinds) for each in statements):
+        if any(
+            statement.is_allowed and {kind for kind, _ in statement.parts} <= set(kinds)
+            for statement in statements
+        ):
             return True
         things = [kind for kind in kinds if not kind.endswith(":group")]
-        return self._default and not all(any(each.covers(kind) for each in statements) for kind in things)
+        return self._default and not all(
+            any(statement.covers(kind) for statement in statements) for kind in things
+        )
 
     def require(self, action: str, facts: Facts = NOTHING) -> None:
         """Error 4000 unless the action is allowed on that resource."""
@@ -153,18 +159,18 @@ class Rights:
 
     def listed(self) -> dict[str, dict[str, str]]:
         """Action -> resource -> effect; the last policy decides for equal resources."""
-        found: dict[str, dict[str, str]] = {}
+        effects: dict[str, dict[str, str]] = {}
         for policy in self.policies:
             for action in policy.actions:
                 for resource in policy.resources:
-                    found.setdefault(action, {}).pop(resource, None)
-                    found[action][resource] = policy.effect
-        return found
+                    effects.setdefault(action, {}).pop(resource, None)
+                    effects[action][resource] = policy.effect
+        return effects
 
 
-def _parts(resource: str) -> tuple[tuple[str, str], ...]:
-    found = []
+def _parse_resource(resource: str) -> tuple[tuple[str, str], ...]:
+    parts = []
     for part in resource.split("&"):
         kind, _, value = part.rpartition(":")
-        found.append((kind, value))
-    return tuple(found)
+        parts.append((kind, value))
+    return tuple(parts)

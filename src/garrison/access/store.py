@@ -51,9 +51,9 @@ from garrison.coordination.table_id import (
     TableCopy,
     TableId,
     encode_table_id,
-    filled_from,
-    renewed,
+    renew_table_id,
     stored_table_id,
+    table_id_from_copy,
 )
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -160,12 +160,12 @@ class SecurityStore:
         if not self._lookups.allows("engine", self._clock.monotonic()):
             return False
         try:
-            bucket = await self._bucket()
-            if not await self._is_ours(bucket):
+            bucket = await self._open_bucket()
+            if not await self._has_our_data(bucket):
                 return False
             for name in (KEYS, DOCUMENT):
                 if (entry := await bucket.get(name)) is not None:
-                    self._accept(entry)
+                    self._apply_entry(entry)
         except CoordinationError:
             return False
         return True
@@ -184,8 +184,8 @@ class SecurityStore:
         is_tried = False
         while True:
             try:
-                bucket = await self._bucket()
-                if not await self._is_ours(bucket):
+                bucket = await self._open_bucket()
+                if not await self._has_our_data(bucket):
                     raise ClusterDataLost(self.alarm())
                 if self._newer is not None:  # the recovery would undo the change
                     raise ClusterDataLost(_OUTDATED)
@@ -194,15 +194,15 @@ class SecurityStore:
                     raise ClusterUnavailable("the security configuration has not been made yet")
                 before = decode_security(entry.value)
                 if is_tried and before.change == mark:
-                    self._accept(entry)
+                    self._apply_entry(entry)
                     return outcome  # type: ignore[return-value]
                 after, outcome = make(before)
                 if after == before:
                     return outcome
-                text = self._bounded(replace(after, change=mark))
+                text = self._encode_within_limit(replace(after, change=mark))
                 is_tried = True
                 revision = await bucket.update(DOCUMENT, text, entry.revision)
-                self._accept(BucketEntry(key=DOCUMENT, value=text, revision=revision))
+                self._apply_entry(BucketEntry(key=DOCUMENT, value=text, revision=revision))
                 return outcome
             except WrongRevision:
                 continue
@@ -213,7 +213,7 @@ class SecurityStore:
                     raise
                 await self._clock.sleep(RETRY_S)
 
-    def _bounded(self, security: Security) -> bytes:
+    def _encode_within_limit(self, security: Security) -> bytes:
         text = encode_security(security)
         if len(text) > MAX_BYTES:
             raise TooManyItems("there are too many users, roles and policies: delete some first", 1000)
@@ -240,7 +240,7 @@ class SecurityStore:
                 await asyncio.to_thread(self._files.drop_first_passwords)
         return outcome
 
-    async def _import_waiting(self, stop: Stop) -> None:
+    async def _import_pending_restore(self, stop: Stop) -> None:
         """Import the users of a restore that ran before the node's first start."""
         while not stop.is_set() and await asyncio.to_thread(self._saved.exists):
             await self.ready.wait()
@@ -262,16 +262,19 @@ class SecurityStore:
         """Follow the engine until `stop`. While this node is the master, it creates missing data."""
         if (saved := await asyncio.to_thread(self._files.load)) is not None:
             security, self._keys, copy = saved
-            self.copy = copy if copy.table.id else replace(copy, table=_first_table(self._keys.private_pem()))
+            self.copy = (
+                copy if copy.table.id else replace(copy, table=_first_table_id(self._keys.private_pem()))
+            )
             self._current = (security, 0)
             self.ready.set()
         task_set = TaskSet("security")
         task_set.start(keep_running(self._clock, self._save_copies, stop, name="security view"), name="view")
         task_set.start(
-            keep_running(self._clock, self._make_missing, stop, name="first security"), name="first"
+            keep_running(self._clock, self._create_missing_as_master, stop, name="first security"),
+            name="first",
         )
         task_set.start(
-            keep_running(self._clock, self._import_waiting, stop, name="saved users"), name="saved"
+            keep_running(self._clock, self._import_pending_restore, stop, name="saved users"), name="saved"
         )
         try:
             await follow(self._clock, self._watch_table, stop, name="security data")
@@ -281,36 +284,40 @@ class SecurityStore:
                 await self._save_copy()
 
     async def _watch_table(self, stop: Stop) -> None:
-        async for change in (await self._bucket()).watch(stop, begins=self._watch_from_start):
+        async for change in (await self._open_bucket()).watch(stop, begins=self._watch_from_start):
             if isinstance(change, BucketEntry):
-                if change.key in (KEYS, TABLE, NEWER_USERS_KEY) and not await self._is_ours(
-                    await self._bucket()
+                if change.key in (KEYS, TABLE, NEWER_USERS_KEY) and not await self._has_our_data(
+                    await self._open_bucket()
                 ):
                     break
-                self._accept(change)
+                self._apply_entry(change)
             elif not isinstance(change, CaughtUp):
                 log.error("The engine's security data was deleted; this node keeps its copy")
 
     async def _watch_from_start(self) -> bool:
         """Forget the stored revision, because a new connection may lead to another engine with other revisions."""
-        if not await self._is_ours(await self._bucket()):
+        if not await self._has_our_data(await self._open_bucket()):
             return False
         if self._current is not None:
             self._current = (self._current[0], 0)
         return True
 
-    async def _is_ours(self, bucket: Bucket) -> bool:
+    async def _has_our_data(self, bucket: Bucket) -> bool:
         """False when the engine lost its data, and another node created new users or filled it from an older copy."""
         if (entry := await bucket.get(KEYS)) is None:
             return True
-        table = await _table_of(bucket, entry)
+        table = await _read_table_id(bucket, entry)
         is_newer = False
         if self._keys is None:
             is_ours = True
-        elif (own := _digest(self._keys.private_pem())) != _digest(entry.value):
-            is_ours = own in _digests(await bucket.get(REPLACES))
+        elif (own := _key_digest(self._keys.private_pem())) != _key_digest(entry.value):
+            is_ours = own in _decode_digests(await bucket.get(REPLACES))
         else:
-            is_ours = self._current is None or table.holds_for(self.copy) or await self._is_equal(bucket)
+            is_ours = (
+                self._current is None
+                or table.is_continuation_of(self.copy)
+                or await self._matches_stored_document(bucket)
+            )
             is_newer = not is_ours
         if not is_ours and not self._is_lost and not self.is_loss_expected():
             log.critical("%s", _LOST)
@@ -337,7 +344,7 @@ class SecurityStore:
             log.critical("%s. Until then, users that differ there cannot log in.", _OUTDATED)
         self._newer = note
 
-    async def _is_equal(self, bucket: Bucket) -> bool:
+    async def _matches_stored_document(self, bucket: Bucket) -> bool:
         entry = await bucket.get(DOCUMENT)
         return entry is not None and decode_security(entry.value) == self.security()
 
@@ -347,50 +354,54 @@ class SecurityStore:
 
     async def is_in_engine(self) -> bool:
         """True when the engine has users, and they continue this node's copy. False before that copy is loaded."""
-        bucket = await self._bucket()
-        return self.ready.is_set() and await bucket.get(DOCUMENT) is not None and await self._is_ours(bucket)
+        bucket = await self._open_bucket()
+        return (
+            self.ready.is_set()
+            and await bucket.get(DOCUMENT) is not None
+            and await self._has_our_data(bucket)
+        )
 
     async def restore(self) -> None:
         """Write this node's users, roles and key to the engine, so that all other nodes take them."""
-        bucket, entry = await self._bucket(), await (await self._bucket()).get(KEYS)
+        bucket, entry = await self._open_bucket(), await (await self._open_bucket()).get(KEYS)
         if self._current is None or self._keys is None:
             raise ClusterUnavailable("this node has no users to restore")
         table = TableId()
         if entry is not None:
-            await self._replace(bucket, _digest(entry.value))
-            table = await _table_of(bucket, entry)
+            await self._replace(bucket, _key_digest(entry.value))
+            table = await _read_table_id(bucket, entry)
         writes = []
-        for key, value in self._entries(renewed(table, [self.copy], self._entropy)).items():
+        for key, value in self._encode_entries(renew_table_id(table, [self.copy], self._entropy)).items():
             present = await bucket.get(key)
             writes.append(BucketWrite(key=key, value=value, revision=present.revision if present else 0))
         await bucket.write(writes)
 
-    def _entries(self, table: TableId) -> dict[str, bytes]:
+    def _encode_entries(self, table: TableId) -> dict[str, bytes]:
         """This node's data as entries. They are written together, so that `table` always describes the document."""
         document = encode_security(self.security())
         return {TABLE: encode_table_id(table), KEYS: self.keys().private_pem(), DOCUMENT: document}
 
     async def give_up(self) -> None:
         """Accept the engine's users in place of this node's own."""
-        bucket = await self._bucket()
+        bucket = await self._open_bucket()
         if self._keys is None or (entry := await bucket.get(KEYS)) is None:
             return
-        if (own := _digest(self._keys.private_pem())) != _digest(entry.value):
+        if (own := _key_digest(self._keys.private_pem())) != _key_digest(entry.value):
             await self._replace(bucket, own)
-        elif not (table := await _table_of(bucket, entry)).holds_for(self.copy):
-            await bucket.put(TABLE, encode_table_id(renewed(table, [self.copy], self._entropy)))
+        elif not (table := await _read_table_id(bucket, entry)).is_continuation_of(self.copy):
+            await bucket.put(TABLE, encode_table_id(renew_table_id(table, [self.copy], self._entropy)))
 
     async def _replace(self, bucket: Bucket, digest: str) -> None:
-        known = _digests(await bucket.get(REPLACES))
+        known = _decode_digests(await bucket.get(REPLACES))
         if digest not in known:
             await bucket.put(REPLACES, json.dumps([*known, digest][-MAX_REPLACED:]).encode())
 
-    async def _bucket(self) -> Bucket:
+    async def _open_bucket(self) -> Bucket:
         if self._open is None:
             self._open = await self._link.bucket(BUCKET)
         return self._open
 
-    def _accept(self, entry: BucketEntry) -> None:
+    def _apply_entry(self, entry: BucketEntry) -> None:
         try:
             if entry.key == KEYS:
                 former, self._keys = self._keys, KeyPair(entry.value)
@@ -413,53 +424,55 @@ class SecurityStore:
         if self._current is not None and self._keys is not None:
             self.ready.set()
 
-    async def _make_missing(self, stop: Stop) -> None:
+    async def _create_missing_as_master(self, stop: Stop) -> None:
         while not stop.is_set():
             if self._is_master():
                 try:
-                    await self._make()
+                    await self._create_key_and_document()
                     return
                 except CoordinationError as error:
                     log.debug("the first security data was not created yet: %s", error)
             await pause(self._clock, 0.5, stop)
 
-    async def _make(self) -> None:
+    async def _create_key_and_document(self) -> None:
         """Create the key and the document unless another node did."""
-        bucket = await self._bucket()
+        bucket = await self._open_bucket()
         if await bucket.get(KEYS) is None:
             if self.ready.is_set():
-                entries = self._entries(filled_from(self.copy, self._entropy))
+                entries = self._encode_entries(table_id_from_copy(self.copy, self._entropy))
                 with suppress(Conflict):
                     await bucket.write(
                         [BucketWrite(key=key, value=value, revision=0) for key, value in entries.items()]
                     )
             else:
-                await self._create(bucket, KEYS, (await asyncio.to_thread(new_key_pair)).private_pem())
-        if not await self._is_ours(bucket):
+                await self._create_if_absent(
+                    bucket, KEYS, (await asyncio.to_thread(new_key_pair)).private_pem()
+                )
+        if not await self._has_our_data(bucket):
             return
         if await bucket.get(DOCUMENT) is None:
             if self._current is not None:
-                await self._create(bucket, DOCUMENT, encode_security(self._current[0]))
+                await self._create_if_absent(bucket, DOCUMENT, encode_security(self._current[0]))
             else:
-                await self._make_document(bucket)
+                await self._create_first_users(bucket)
         for name in (KEYS, DOCUMENT):
             if (entry := await bucket.get(name)) is not None:
-                self._accept(entry)
+                self._apply_entry(entry)
 
-    async def _create(self, bucket: Bucket, key: str, value: bytes) -> bool:
+    async def _create_if_absent(self, bucket: Bucket, key: str, value: bytes) -> bool:
         try:
             await bucket.create(key, value)
         except KeyTaken:
             return False
         return True
 
-    async def _make_document(self, bucket: Bucket) -> None:
+    async def _create_first_users(self, bucket: Bucket) -> None:
         """Create the first users. Their passwords are on this disk first, so that no crash locks everybody out."""
         new_passwords = {
             name: passwords.make_password(self._entropy.bytes(24)) for name in rights_table.USERS
         }
         hashes = {
-            name: await asyncio.to_thread(passwords.hashed, password, self._entropy.bytes(16))
+            name: await asyncio.to_thread(passwords.hash_password, password, self._entropy.bytes(16))
             for name, password in new_passwords.items()
         }
         path = await asyncio.to_thread(self._files.save_first_passwords, new_passwords)
@@ -467,7 +480,7 @@ class SecurityStore:
         given = self._first_settings
         if given:
             first = replace(first, token_s=given["auth_token_exp_timeout"], mode=given["rbac_mode"].lower())
-        if not await self._create(bucket, DOCUMENT, encode_security(first)):
+        if not await self._create_if_absent(bucket, DOCUMENT, encode_security(first)):
             await asyncio.to_thread(path.unlink, missing_ok=True)
             return
         log.info("The API's first users have random passwords: they are in %s on this node", path)
@@ -502,23 +515,23 @@ class SecurityStore:
         return True
 
 
-def _first_table(pem: bytes) -> TableId:
-    return TableId(id=_digest(pem)[:32])
+def _first_table_id(pem: bytes) -> TableId:
+    return TableId(id=_key_digest(pem)[:32])
 
 
-async def _table_of(bucket: Bucket, keys: BucketEntry) -> TableId:
+async def _read_table_id(bucket: Bucket, keys: BucketEntry) -> TableId:
     table = await stored_table_id(bucket, TABLE)
-    return table if table.id else _first_table(keys.value)
+    return table if table.id else _first_table_id(keys.value)
 
 
-def _digest(pem: bytes) -> str:
+def _key_digest(pem: bytes) -> str:
     return hashlib.sha256(pem.strip()).hexdigest()
 
 
-def _digests(entry: BucketEntry | None) -> list[str]:
+def _decode_digests(entry: BucketEntry | None) -> list[str]:
     """The digests under `replaces`; an empty list when the entry is damaged."""
     try:
         values: Any = json.loads(entry.value) if entry is not None else []
     except (ValueError, RecursionError):
         return []
-    return [each for each in values if isinstance(each, str)] if isinstance(values, list) else []
+    return [digest for digest in values if isinstance(digest, str)] if isinstance(values, list) else []

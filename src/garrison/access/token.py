@@ -103,11 +103,11 @@ class KeyPair:
         _check_time(values, at)
         try:
             return TokenClaims(
-                user=_typed(values, "sub", str),
-                is_run_as=_typed(values, "run_as", bool),
-                roles=tuple(int(each) for each in _typed(values, "rbac_roles", list)),
-                mode=_typed(values, "rbac_mode", str),
-                stamp=_typed(values, "stamp", str),
+                user=_require_member(values, "sub", str),
+                is_run_as=_require_member(values, "run_as", bool),
+                roles=tuple(int(role_id) for role_id in _require_member(values, "rbac_roles", list)),
+                mode=_require_member(values, "rbac_mode", str),
+                stamp=_require_member(values, "stamp", str),
                 since=int(values.get("since", values["nbf"])),
                 context_digest=str(values.get("hash_auth_context", "")),
             )
@@ -134,7 +134,7 @@ def _check_time(values: dict[str, Any], at: datetime) -> None:
         raise PeerError("the token is from the future: the clocks of the nodes differ")
 
 
-def _typed(values: dict[str, Any], name: str, kind: type) -> Any:
+def _require_member(values: dict[str, Any], name: str, kind: type) -> Any:
     value = values[name]
     if type(value) is not kind:
         raise TypeError(name)

@@ -10,7 +10,7 @@ from garrison.agent.enroll import EnrollmentRequest, agent_name, ip_field
 from garrison.agent.requests import RetryRule
 from garrison.agent.sources.tail import MAX_FILES, SAMPLE_CHARS
 from garrison.config.model import AgentConfig, InternalOptions
-from garrison.config.stock_options import with_stock
+from garrison.config.stock_options import with_stock_options
 from garrison.core.version import PROTOCOL
 from garrison.wire.client_keys import KeyEntry
 
@@ -53,17 +53,17 @@ def buffer_settings(config: AgentConfig) -> BufferSettings:
     )
 
 
-def facts(uname: str, config: AgentConfig, sums: tuple[str | None, str | None]) -> AgentFacts:
+def keepalive_facts(uname: str, config: AgentConfig, sums: tuple[str | None, str | None]) -> AgentFacts:
     """The content of a keepalive; `sums` are the checksums of agent.conf and merged.mg."""
     config_sum, merged_sum = sums
     labels = tuple(
-        f'{"!" if label.hidden else ""}"{_one_line(label.key)}":{_one_line(label.value)}'
+        f'{"!" if label.hidden else ""}"{_join_lines(label.key)}":{_join_lines(label.value)}'
         for label in config.labels
     )
     return AgentFacts(uname=uname, config_sum=config_sum, merged_sum=merged_sum, labels=labels)
 
 
-def _one_line(text: str) -> str:
+def _join_lines(text: str) -> str:
     return " ".join(text.splitlines())
 
 
@@ -101,10 +101,10 @@ def enrollment_request(
     )
 
 
-def internal_view(options: InternalOptions) -> dict[str, dict[str, int]]:
+def format_internal_options(options: InternalOptions) -> dict[str, dict[str, int]]:
     """The internal options for `getconfig`: the values in use, and the stock values of options without effect here."""
     return {
-        "monitord": with_stock(
+        "monitord": with_stock_options(
             "monitord", {}, "rotate_log compress keep_log_days day_wait size_rotate daily_rotations"
         ),
         "agent": {
@@ -123,9 +123,9 @@ def internal_view(options: InternalOptions) -> dict[str, dict[str, int]]:
             "request_rto_msec": options.remoted_request_rto_msec,
             "max_attempts": options.remoted_max_attempts,
             "verify_msg_id": int(options.remoted_verify_msg_id == 1),
-            **with_stock("remoted", {}, "comp_average_printout recv_counter_flush"),
+            **with_stock_options("remoted", {}, "comp_average_printout recv_counter_flush"),
         },
-        "logcollector": with_stock(
+        "logcollector": with_stock_options(
             "logcollector",
             {
                 "remote_commands": options.logcollector_remote_commands,

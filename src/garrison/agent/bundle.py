@@ -60,7 +60,7 @@ class Transfer:
             self._name = BUNDLE
             return []
         self.abort()
-        plain = plain_name(name)
+        plain = safe_file_name(name)
         if plain is None:
             shown = printable(name)
             return [
@@ -74,7 +74,7 @@ class Transfer:
     def chunk(self, data: bytes) -> list[Command]:
         """The next piece of the open file. A piece without an open file is logged once until the next control message."""
         if self._name is None:
-            return self._stray()
+            return self._warn_stray_chunk()
         if len(self._received) + len(data) > MAX_BUNDLE_BYTES:
             name = self._name
             self.abort()
@@ -99,18 +99,18 @@ class Transfer:
         self._name = None
         self._received = bytearray()
 
-    def control_seen(self) -> None:
+    def reset_stray_warning(self) -> None:
         """A control message arrived, so the next stray piece is logged again."""
         self._reported_stray = False
 
-    def _stray(self) -> list[Command]:
+    def _warn_stray_chunk(self) -> list[Command]:
         if self._reported_stray:
             return []
         self._reported_stray = True
         return [AgentLogLine("WARNING", "Unknown message received. No action defined.")]
 
 
-def plain_name(name: str) -> str | None:
+def safe_file_name(name: str) -> str | None:
     """`name` as a file directly in etc/shared: `/` and a leading `.` become `-`. None for a name that is refused."""
     if ".." in name or not name or len(name) > MAX_NAME_CHARS or not name.isprintable():
         return None
@@ -133,7 +133,7 @@ def unpack(content: bytes) -> Unpacked:
     """The files of a bundle. Raises `PeerError` when it is malformed or a path leaves the shared folder."""
     files: dict[str, bytes] = {}
     for path, data in decode_bundle(content):
-        if not is_inside(path):
+        if not is_inside_shared_folder(path):
             raise PeerError("a path in the bundle leads out of the shared folder")
         if path == BUNDLE:
             raise PeerError("the bundle holds itself")
@@ -146,7 +146,7 @@ def unpack(content: bytes) -> Unpacked:
     return Unpacked(files=files)
 
 
-def is_inside(path: str) -> bool:
+def is_inside_shared_folder(path: str) -> bool:
     """True when the relative `path` names a file below the shared folder and nothing else."""
     parts = path.split("/")
     return (
@@ -158,6 +158,6 @@ def is_inside(path: str) -> bool:
     )
 
 
-def surplus(present: Iterable[str], bundle: Unpacked) -> list[str]:
+def find_obsolete_files(present: Iterable[str], bundle: Unpacked) -> list[str]:
     """The relative paths among `present` that are not in `bundle` and must be removed."""
     return sorted(path for path in present if path != BUNDLE and path not in bundle.files)

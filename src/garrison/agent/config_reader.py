@@ -30,7 +30,7 @@ def load_config(
     identity = AgentIdentity(name=name, os=uname, profile=config.client.config_profile)
     text = home.agent_conf.read_text("utf-8", "replace")
     try:
-        config, more = agent_conf.apply(config, text, identity, str(home.agent_conf))
+        config, more = agent_conf.apply_agent_conf(config, text, identity, str(home.agent_conf))
     except InvalidAgentConf as error:
         if strict:
             raise
@@ -48,14 +48,14 @@ def detect_uname(version: str) -> str:
         version=name.version,
         machine=name.machine,
     )
-    return uname_text(system, _distribution(), version)
+    return uname_text(system, _read_distribution(), version)
 
 
 def detect_profile() -> str:
     """The `<config-profile>` of this host; empty where its system does not name itself."""
-    return config_profile(_distribution())
+    return config_profile(_read_distribution())
 
 
-def _distribution() -> Distribution | None:
+def _read_distribution() -> Distribution | None:
     text = read_text(Path("/etc/os-release")) or read_text(Path("/usr/lib/os-release"))
     return decode_os_release(text) if text else None

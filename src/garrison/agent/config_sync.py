@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from garrison.agent.assembly import VERSION, buffer_settings, facts, session_settings
+from garrison.agent.assembly import VERSION, buffer_settings, keepalive_facts, session_settings
 from garrison.agent.bundle import unpack
 from garrison.agent.commands import RemoveFile, StoreFile, UnpackBundle
 from garrison.agent.config_reader import load_config
@@ -65,7 +65,7 @@ class ConfigurationSync:
         for warning in warnings:
             self._log.warning(str(warning))
         self._log.info("Configuration has been read again.")
-        self._apply(config)
+        self._apply_config(config)
         self._report_facts()
 
     def receive_file(self, command: StoreFile | RemoveFile | UnpackBundle) -> None:
@@ -103,7 +103,7 @@ class ConfigurationSync:
                 self._log.warning(str(warning))
             if self.config.client.auto_restart and config != self.config:
                 self._log.info("Agent is reloading due to shared configuration changes.")
-                self._apply(config)
+                self._apply_config(config)
             self._scans.shared_files_changed()
         self._report_facts()
 
@@ -113,10 +113,10 @@ class ConfigurationSync:
 
     def _report_facts(self) -> None:
         """Tell the manager the checksums of the files that the agent has now."""
-        current = facts(self._uname, self.config, self._store.shared_sums())
+        current = keepalive_facts(self._uname, self.config, self._store.shared_checksums())
         self._driver.do(self._driver.session.facts_changed(current, self._clock.monotonic()))
 
-    def _apply(self, config: AgentConfig) -> None:
+    def _apply_config(self, config: AgentConfig) -> None:
         self.config = config
         now = self._clock.monotonic()
         self._driver.buffer.reconfigure(buffer_settings(config))

@@ -79,7 +79,7 @@ def ip_field(address: str | None, *, use_source_ip: bool) -> str | None:
         raise PeerError(f"Invalid IP address: '{printable(address)}'.") from error
 
 
-def password_in(text: str) -> str | None:
+def parse_password(text: str) -> str | None:
     """The password of an authd.pass file: its first line, None when that is empty."""
     line = text.split("\n", 1)[0].rstrip("\r")
     return line or None
@@ -93,7 +93,7 @@ class EnrollmentOutcome:
     lines: tuple[OperatorLine, ...]
 
 
-def is_whole(reply: bytes) -> bool:
+def is_reply_complete(reply: bytes) -> bool:
     """True when the reply holds a key with its closing quote, so that no more has to be read."""
     start = reply.find(KEY)
     return start >= 0 and reply.find(b"'", start + len(KEY)) >= 0
@@ -121,7 +121,7 @@ def read_reply(reply: bytes) -> EnrollmentOutcome:
 
 def _read_key(reply: bytes) -> EnrollmentOutcome:
     try:
-        entry = decode_reply(reply) if is_whole(reply) else None
+        entry = decode_reply(reply) if is_reply_complete(reply) else None
     except PeerError as error:
         return EnrollmentOutcome(entry=None, lines=(OperatorLine("ERROR", error.reason),))
     if not isinstance(entry, KeyEntry):
@@ -129,19 +129,21 @@ def _read_key(reply: bytes) -> EnrollmentOutcome:
     return EnrollmentOutcome(entry=entry, lines=(OperatorLine("INFO", "Valid key received"),))
 
 
-def names_address(certificate: bytes, address: str) -> bool:
+def certificate_matches_address(certificate: bytes, address: str) -> bool:
     """True when the certificate (DER) is valid for `address`, which may be a host name."""
-    found = x509.load_der_x509_certificate(certificate)
+    parsed_certificate = x509.load_der_x509_certificate(certificate)
     names: list[str] = []
     with contextlib.suppress(x509.ExtensionNotFound):
-        alternatives = found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        alternatives = parsed_certificate.extensions.get_extension_for_class(
+            x509.SubjectAlternativeName
+        ).value
         names += alternatives.get_values_for_type(x509.DNSName)
-        names += [str(each) for each in alternatives.get_values_for_type(x509.IPAddress)]
-    commons = found.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
-    return names_match(names + [str(common.value) for common in commons], _plain_address(address))
+        names += [str(ip) for ip in alternatives.get_values_for_type(x509.IPAddress)]
+    commons = parsed_certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+    return names_match(names + [str(common.value) for common in commons], _normalize_address(address))
 
 
-def _plain_address(address: str) -> str:
+def _normalize_address(address: str) -> str:
     try:
         return str(ipaddress.ip_address(address))
     except ValueError:

@@ -14,8 +14,8 @@ from garrison.agent.enroll import (
     MAX_REPLY_BYTES,
     EnrollmentRequest,
     OperatorLine,
-    is_whole,
-    names_address,
+    certificate_matches_address,
+    is_reply_complete,
     read_reply,
 )
 from garrison.core.connect import open_stream
@@ -29,7 +29,7 @@ Report = Callable[[OperatorLine], None]
 async def request_key(request: EnrollmentRequest, report: Report) -> KeyEntry | None:
     """The key entry from the service; None after a failure, which `report` received as log lines."""
     try:
-        context = _context(request)
+        context = _make_tls_context(request)
     except (ssl.SSLError, OSError) as error:
         report(
             OperatorLine("ERROR", f"SSL error. The certificate, key or cipher list cannot be used: {error}")
@@ -43,7 +43,7 @@ async def request_key(request: EnrollmentRequest, report: Report) -> KeyEntry | 
         if request.ca_path and not _is_verified(writer, request.address, report):
             return None
         report(OperatorLine("INFO", f"Using agent name as: {request.name}"))
-        writer.write(encode_request(_wire_request(request)))
+        writer.write(encode_request(_to_wire_request(request)))
         await asyncio.wait_for(writer.drain(), request.timeout_s)
         report(OperatorLine("INFO", "Waiting for server reply"))
         reply = await _read_reply(reader, request.timeout_s)
@@ -57,7 +57,7 @@ async def request_key(request: EnrollmentRequest, report: Report) -> KeyEntry | 
     return outcome.entry
 
 
-def _wire_request(request: EnrollmentRequest) -> EnrollRequest:
+def _to_wire_request(request: EnrollmentRequest) -> EnrollRequest:
     return EnrollRequest(
         name=request.name,
         version=request.version,
@@ -68,7 +68,7 @@ def _wire_request(request: EnrollmentRequest) -> EnrollRequest:
     )
 
 
-def _context(request: EnrollmentRequest) -> ssl.SSLContext:
+def _make_tls_context(request: EnrollmentRequest) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
@@ -93,7 +93,11 @@ async def _connect(
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             return await open_stream(
-                host, request.port, context, server_hostname=_sni(request.address), limit=MAX_REPLY_BYTES
+                host,
+                request.port,
+                context,
+                server_hostname=_sni_host_name(request.address),
+                limit=MAX_REPLY_BYTES,
             )
     except ssl.SSLCertVerificationError:
         report(OperatorLine("ERROR", "Unable to verify server certificate"))
@@ -107,7 +111,7 @@ async def _connect(
     return None
 
 
-def _sni(address: str) -> str:
+def _sni_host_name(address: str) -> str:
     try:
         ipaddress.ip_address(address)
     except ValueError:
@@ -118,7 +122,7 @@ def _sni(address: str) -> str:
 def _is_verified(writer: asyncio.StreamWriter, address: str, report: Report) -> bool:
     tls: ssl.SSLObject = writer.get_extra_info("ssl_object")
     der = tls.getpeercert(binary_form=True)
-    if der is None or not names_address(der, address):
+    if der is None or not certificate_matches_address(der, address):
         report(OperatorLine("ERROR", "Unable to verify server certificate"))
         return False
     report(OperatorLine("INFO", "Manager has been verified successfully"))
@@ -129,7 +133,7 @@ async def _read_reply(reader: asyncio.StreamReader, timeout_s: float) -> bytes:
     """The reply, read until it holds a key, the service closes, or the reply is too long."""
     reply = b""
     async with asyncio.timeout(timeout_s):
-        while len(reply) < MAX_REPLY_BYTES and not is_whole(reply):
+        while len(reply) < MAX_REPLY_BYTES and not is_reply_complete(reply):
             try:
                 part = await reader.read(MAX_REPLY_BYTES - len(reply))
             except (ssl.SSLError, ConnectionResetError):

@@ -55,17 +55,21 @@ def decode_os_release(text: str) -> Distribution | None:
         version = f"{version} ({codename})" if version else codename
     if not values.get("NAME") or not values.get("ID"):
         return None
-    return Distribution(name=_plain(values["NAME"]), platform=_plain(values["ID"]), version=_plain(version))
+    return Distribution(
+        name=_remove_separators(values["NAME"]),
+        platform=_remove_separators(values["ID"]),
+        version=_remove_separators(version),
+    )
 
 
 def config_profile(distribution: Distribution | None) -> str:
     """Names of this host for `<agent_config profile="...">`: `ubuntu, ubuntu22, ubuntu22.04`."""
     if distribution is None:
         return ""
-    found = _NUMBER.match(distribution.version)
+    match = _NUMBER.match(distribution.version)
     names = [distribution.platform]
-    if found is not None:
-        names += [f"{distribution.platform}{found['major']}", f"{distribution.platform}{found[0]}"]
+    if match is not None:
+        names += [f"{distribution.platform}{match['major']}", f"{distribution.platform}{match[0]}"]
     return ", ".join(dict.fromkeys(names))
 
 
@@ -76,7 +80,7 @@ def _unquote(value: str) -> str:
         return value.strip("\"'")
 
 
-def _plain(text: str) -> str:
+def _remove_separators(text: str) -> str:
     """`text` without the characters that separate the fields of the line."""
     return "".join(char for char in text if char.isprintable() and char not in "[]|")
 
@@ -84,7 +88,7 @@ def _plain(text: str) -> str:
 def uname_text(system: System, distribution: Distribution | None, version: str) -> str:
     """The first line of a keepalive; `version` is the protocol level with its `v`."""
     fields = [
-        _plain(part).replace(" - ", " ").strip()
+        _remove_separators(part).replace(" - ", " ").strip()
         for part in (system.sysname, system.nodename, system.release, system.version, system.machine)
     ]
     tail = f" - Wazuh {version}"

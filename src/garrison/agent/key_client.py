@@ -12,7 +12,7 @@ from garrison.agent.assembly import VERSION, enrollment_request
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.config_sync import ConfigurationSync
 from garrison.agent.connection.session_driver import AgentSessionDriver
-from garrison.agent.enroll import OperatorLine, password_in
+from garrison.agent.enroll import OperatorLine, parse_password
 from garrison.agent.enroll_client import request_key
 from garrison.agent.log import AgentLog
 from garrison.agent.store import AgentStore, read_text
@@ -62,7 +62,7 @@ class KeyClient:
                 host_name=socket.gethostname(),
                 version=VERSION,
                 key=self._driver.session.entry,
-                password=self._password(),
+                password=self._read_password(),
                 home=self._home,
             )
             entry = await request_key(order, self._write)
@@ -76,9 +76,9 @@ class KeyClient:
     def _write(self, line: OperatorLine) -> None:
         self._log.write(AgentLogLine(line.level, line.text))
 
-    def _password(self) -> str | None:
+    def _read_password(self) -> str | None:
         path = self._configuration.config.client.enrollment.authorization_pass_path or "etc/authd.pass"
-        password = password_in(read_text(self._home / path) or "")
+        password = parse_password(read_text(self._home / path) or "")
         self._log.info(
             f"Using password specified on file: {path}" if password else "No authentication password provided"
         )

@@ -166,16 +166,16 @@ class AgentView:
     """(since the start, last interval); None before the first interval ends."""
 
 
-def answer(target: str, payload: str, view: AgentView) -> AgentReply:
+def answer_request(target: str, payload: str, view: AgentView) -> AgentReply:
     """The answer to a request of the manager."""
     words = payload.split()
     command, arguments = (words[0], words[1:]) if words else ("", [])
     if target == "agent":
-        return AgentReply(_agent(command, arguments, view))
+        return AgentReply(_answer_agent_request(command, arguments, view))
     if target == "com":
-        return _com(command, arguments, view)
+        return _answer_com_request(command, arguments, view)
     if target == "logcollector":
-        return AgentReply(_logcollector(command, arguments, view))
+        return AgentReply(_answer_logcollector_request(command, arguments, view))
     if not (sections := scan_sections(target, view.config.scans)):
         return AgentReply(NOT_THERE)
     if (target, command) == ("syscheck", "restart"):
@@ -183,13 +183,13 @@ def answer(target: str, payload: str, view: AgentView) -> AgentReply:
             b"err Empty response", ActionAfterReply.SCAN_FILES
         )  # as stock agents answer a success
     return AgentReply(
-        _section(sections, "".join(arguments[:1]), b"ok ") if command == "getconfig" else NOT_A_COMMAND
+        _encode_section(sections, "".join(arguments[:1]), b"ok ") if command == "getconfig" else NOT_A_COMMAND
     )
 
 
-def _agent(command: str, arguments: Sequence[str], view: AgentView) -> bytes:
+def _answer_agent_request(command: str, arguments: Sequence[str], view: AgentView) -> bytes:
     if command == "getstate":
-        return _json({"error": 0, "data": state_object(view.state)})
+        return _encode_json({"error": 0, "data": state_object(view.state)})
     if command != "getconfig":
         return NOT_A_COMMAND
     if not arguments:
@@ -200,14 +200,14 @@ def _agent(command: str, arguments: Sequence[str], view: AgentView) -> bytes:
         "client": {"client": client_object(config.client)},
         "buffer": {
             "buffer": {
-                "disabled": _yes(buffer.disabled),
+                "disabled": _format_yes_no(buffer.disabled),
                 "queue_size": buffer.queue_size,
                 "events_per_second": buffer.events_per_second,
             }
         },
         "labels": {
             "labels": [
-                {"value": label.value, "key": label.key, "hidden": _yes(label.hidden)}
+                {"value": label.value, "key": label.key, "hidden": _format_yes_no(label.hidden)}
                 for label in config.labels
             ]
         },
@@ -220,10 +220,10 @@ def _agent(command: str, arguments: Sequence[str], view: AgentView) -> bytes:
         },
         "anti_tampering": {"package_uninstallation": ["no"]},
     }
-    return _section(sections, arguments[0], b"ok ")
+    return _encode_section(sections, arguments[0], b"ok ")
 
 
-def _com(command: str, arguments: Sequence[str], view: AgentView) -> AgentReply:
+def _answer_com_request(command: str, arguments: Sequence[str], view: AgentView) -> AgentReply:
     if command in ("restart", "restart-wazuh"):
         return AgentReply(b"ok ", ActionAfterReply.RESTART)
     if command == "reload":
@@ -239,7 +239,7 @@ def _com(command: str, arguments: Sequence[str], view: AgentView) -> AgentReply:
     sections: dict[str, object] = {
         "active-response": {
             "active-response": {
-                "disabled": _yes(
+                "disabled": _format_yes_no(
                     view.config.client.disable_active_response or view.config.responding.disabled
                 )
             }
@@ -247,7 +247,7 @@ def _com(command: str, arguments: Sequence[str], view: AgentView) -> AgentReply:
         "logging": {"logging": {"plain": "yes", "json": "no"}},
         "internal": {"internal": {"execd": {"request_timeout": 0, "max_restart_lock": 0}}},
     }
-    return AgentReply(_section(sections, arguments[0], b"ok  "))
+    return AgentReply(_encode_section(sections, arguments[0], b"ok  "))
 
 
 MAX_LOCK_S = 3600
@@ -262,13 +262,13 @@ def _lock_restart(arguments: Sequence[str]) -> AgentReply:
     return AgentReply(b"ok ", lock_s=MAX_LOCK_S if seconds < 0 else min(seconds, MAX_LOCK_S))
 
 
-def _logcollector(command: str, arguments: Sequence[str], view: AgentView) -> bytes:
+def _answer_logcollector_request(command: str, arguments: Sequence[str], view: AgentView) -> bytes:
     if command == "getstate":
         if view.collected is None:
-            return _json({"error": 1, "data": {}, "message": "Statistics unavailable"})
+            return _encode_json({"error": 1, "data": {}, "message": "Statistics unavailable"})
         since_start, interval = view.collected
-        data = {"global": _collected(since_start), "interval": _collected(interval)}
-        return _json({"error": 0, "remaining": False, "json_updated": False, "data": data})
+        data = {"global": _statistics_object(since_start), "interval": _statistics_object(interval)}
+        return _encode_json({"error": 0, "remaining": False, "json_updated": False, "data": data})
     if command != "getconfig":
         return NOT_A_COMMAND
     if not arguments:
@@ -279,11 +279,11 @@ def _logcollector(command: str, arguments: Sequence[str], view: AgentView) -> by
         "socket": {},
         "internal": {"internal": internal},
     }
-    return _section(sections, arguments[0], b"ok ")
+    return _encode_section(sections, arguments[0], b"ok ")
 
 
-def _section(sections: Mapping[str, object], name: str, prefix: bytes) -> bytes:
-    return prefix + _json(sections[name]) if name in sections else NO_SECTION
+def _encode_section(sections: Mapping[str, object], name: str, prefix: bytes) -> bytes:
+    return prefix + _encode_json(sections[name]) if name in sections else NO_SECTION
 
 
 def client_object(client: ClientConfig) -> dict[str, object]:
@@ -300,28 +300,28 @@ def client_object(client: ClientConfig) -> dict[str, object]:
         for server in client.servers
     ]
     return {
-        **_given({"config-profile": client.config_profile}),
+        **_drop_unset_members({"config-profile": client.config_profile}),
         "notify_time": client.notify_time_s,
         "time-reconnect": client.time_reconnect_s,
         "force_reconnect_interval": client.force_reconnect_interval_s,
         "ip_update_interval": client.ip_update_interval_s,
-        "auto_restart": _yes(client.auto_restart),
+        "auto_restart": _format_yes_no(client.auto_restart),
         "remote_conf": "yes",
         "crypto_method": client.crypto_method,
         "server": servers,
-        "enrollment": _enrollment(client.enrollment),
+        "enrollment": _enrollment_object(client.enrollment),
     }
 
 
-def _enrollment(enrollment: EnrollmentConfig) -> dict[str, object]:
+def _enrollment_object(enrollment: EnrollmentConfig) -> dict[str, object]:
     return {
-        "enabled": _yes(enrollment.enabled),
+        "enabled": _format_yes_no(enrollment.enabled),
         "delay_after_enrollment": enrollment.delay_after_enrollment_s,
-        **_given({"manager_address": enrollment.manager_address}),
+        **_drop_unset_members({"manager_address": enrollment.manager_address}),
         "port": enrollment.port,
-        **_given({"agent_name": enrollment.agent_name, "group": ",".join(enrollment.groups)}),
+        **_drop_unset_members({"agent_name": enrollment.agent_name, "group": ",".join(enrollment.groups)}),
         "ssl_cipher": enrollment.ssl_cipher,
-        **_given(
+        **_drop_unset_members(
             {
                 "server_certificate_path": enrollment.server_ca_path,
                 "agent_certificate_path": enrollment.agent_certificate_path,
@@ -329,7 +329,7 @@ def _enrollment(enrollment: EnrollmentConfig) -> dict[str, object]:
                 "authorization_pass_path": enrollment.authorization_pass_path,
             }
         ),
-        "auto_method": _yes(enrollment.auto_method),
+        "auto_method": _format_yes_no(enrollment.auto_method),
     }
 
 
@@ -339,7 +339,7 @@ def localfile_object(one: LocalfileConfig) -> dict[str, object]:
         return {
             "logformat": one.log_format,
             "command": one.command,
-            **_given({"alias": one.alias}),
+            **_drop_unset_members({"alias": one.alias}),
             "frequency": one.frequency_s,
             "ignore_binaries": "no",
             "target": ["agent"],
@@ -348,7 +348,7 @@ def localfile_object(one: LocalfileConfig) -> dict[str, object]:
         "file": one.location,
         "logformat": one.log_format,
         "ignore_binaries": "no",
-        "only-future-events": _yes(one.only_future_events),
+        "only-future-events": _format_yes_no(one.only_future_events),
         "target": ["agent"],
     }
 
@@ -366,7 +366,7 @@ def state_object(state: AgentState) -> dict[str, object]:
     }
 
 
-def state_file(state: AgentState) -> bytes:
+def format_state_file(state: AgentState) -> bytes:
     """The text of var/run/wazuh-agentd.state (docs/protocol/agent-channel.md 4.4)."""
     buffered = str(state.msg_buffer) if state.buffer_enabled else ""
     values = {
@@ -382,7 +382,7 @@ def state_file(state: AgentState) -> bytes:
     return ("# State file of the agent\n\n" + "\n".join(lines)).encode()
 
 
-def _collected(span: CollectorStatistics) -> dict[str, object]:
+def _statistics_object(span: CollectorStatistics) -> dict[str, object]:
     files = [
         {
             "location": one.location,
@@ -395,13 +395,13 @@ def _collected(span: CollectorStatistics) -> dict[str, object]:
     return {"start": span.start, "end": span.end, "files": files}
 
 
-def _given(members: Mapping[str, object]) -> dict[str, object]:
+def _drop_unset_members(members: Mapping[str, object]) -> dict[str, object]:
     return {name: value for name, value in members.items() if value not in (None, "", ())}
 
 
-def _yes(value: bool) -> str:
+def _format_yes_no(value: bool) -> str:
     return "yes" if value else "no"
 
 
-def _json(value: object) -> bytes:
+def _encode_json(value: object) -> bytes:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace")

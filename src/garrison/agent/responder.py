@@ -21,10 +21,10 @@ from garrison.agent.response_store import MAX_TIMED_RESPONSES, ResponseStore, Ti
 from garrison.agent.responses import (
     ResponseEntry,
     ResponseRequest,
-    candidates,
     decode_keys,
     decode_order,
     decode_table,
+    find_candidates,
     is_listed_executable,
     program_input,
 )
@@ -117,13 +117,13 @@ class Responder:
             self._log("INFO", "Restart ordered by the manager.")
             self._restart()
         elif self._waiting_bytes >= MAX_WAITING_BYTES:
-            self._fail(order.command, "too many orders wait")
-        elif (entry := self._choose(order)) is not None:
+            self._report_failure(order.command, "too many orders wait")
+        elif (entry := self._find_entry(order)) is not None:
             self._waiting.append((order, entry, len(payload)))
             self._waiting_bytes += len(payload)
             if self._workers < MAX_PROGRAMS:
                 self._workers += 1
-                self._task_set.start(self._work(), name="orders")
+                self._task_set.start(self._process_queue(), name="orders")
 
     def refuse_waiting(self) -> None:
         """Refuse the orders that no program has taken, because the process ends."""
@@ -146,39 +146,41 @@ class Responder:
         finally:
             self._store.close()
 
-    def _choose(self, order: ResponseRequest) -> ResponseEntry | None:
+    def _find_entry(self, order: ResponseRequest) -> ResponseEntry | None:
         try:
             table = decode_table((self._home / "etc/shared/ar.conf").read_text("utf-8", "replace"))
         except OSError:
             table = []
-        entries = candidates(order, table)
+        entries = find_candidates(order, table)
         if not entries:
             self._log("ERROR", f"(1311): Invalid command name '{printable(order.command)}' provided.")
             self._refuse(order.command, "ar.conf does not name it")
             return None
         for entry in entries:
-            path = self._home / _program(entry.executable)
+            path = self._home / _program_path(entry.executable)
             if path.is_file() and os.access(path, os.X_OK):
                 return entry
-        names = ", ".join(f"'{_program(entry.executable)}'" for entry in entries)
+        names = ", ".join(f"'{_program_path(entry.executable)}'" for entry in entries)
         self._log("WARNING", f"Active response command not present: {names}. Order refused.")
         self._refuse(order.command, "its program is missing")
         return None
 
-    async def _work(self) -> None:
+    async def _process_queue(self) -> None:
         try:
             while self._waiting:
                 order, entry, size = self._waiting.popleft()
                 self._waiting_bytes -= size
                 if entry.timeout_s and self.active >= MAX_TIMED_RESPONSES:
-                    self._fail(entry.name, f"{MAX_TIMED_RESPONSES} responses wait for their timeout")
+                    self._report_failure(
+                        entry.name, f"{MAX_TIMED_RESPONSES} responses wait for their timeout"
+                    )
                 else:
-                    await self._carry_out(order, entry)
+                    await self._execute_response(order, entry)
         finally:
             self._workers -= 1
 
-    async def _carry_out(self, order: ResponseRequest, entry: ResponseEntry) -> None:
-        program, stored = _program(entry.executable), 0
+    async def _execute_response(self, order: ResponseRequest, entry: ResponseEntry) -> None:
+        program, stored = _program_path(entry.executable), 0
 
         def decide(keys: tuple[str, ...] | None) -> bytes:
             """Return the answer to the program's keys. The timeout is on the disk before the program acts."""
@@ -186,7 +188,7 @@ class Responder:
             if keys is not None and self._store.has(entry.name, keys):
                 return program_input(order, "abort", program)
             if entry.timeout_s:
-                due = self._clock.now().timestamp() + self._timeout(entry, keys or ())
+                due = self._clock.now().timestamp() + self._choose_timeout_s(entry, keys or ())
                 undo = program_input(order, "delete", program)
                 stored = self._store.add(entry.name, keys or (), due, entry.executable, undo)
                 self._unfinished.add(stored)
@@ -196,12 +198,12 @@ class Responder:
             if fault := await self._run(program, program_input(order, "add", program), decide):
                 if stored:
                     self._store.note_failure(stored)
-                self._fail(entry.name, fault)
+                self._report_failure(entry.name, fault)
         finally:
             self._unfinished.discard(stored)
             self._changed.set()
 
-    def _timeout(self, entry: ResponseEntry, keys: tuple[str, ...]) -> int:
+    def _choose_timeout_s(self, entry: ResponseEntry, keys: tuple[str, ...]) -> int:
         """Seconds until the response is reverted; repeated offenders get the configured longer timeouts."""
         if not self.repeated_min or not keys:
             return entry.timeout_s
@@ -232,9 +234,9 @@ class Responder:
     async def _revert(self, response: TimedResponse) -> None:
         fault = "its program has an invalid name"
         if is_listed_executable(response.executable):
-            fault = await self._run(_program(response.executable), response.input, None)
+            fault = await self._run(_program_path(response.executable), response.input, None)
         if fault:
-            self._fail(response.name, f"it was not reverted: {fault}")
+            self._report_failure(response.name, f"it was not reverted: {fault}")
         self._store.remove(response)
         self._reverting -= 1
         self._unfinished.discard(response.id)
@@ -256,7 +258,7 @@ class Responder:
             return "its program cannot be started"
         try:
             async with asyncio.timeout(PROGRAM_TIMEOUT_S):
-                await _talk(process, line, decide)
+                await _exchange_messages(process, line, decide)
                 return f"its program ended with status {status}" if (status := await process.wait()) else ""
         except TimeoutError:
             return f"its program did not end within {PROGRAM_TIMEOUT_S} s and was killed"
@@ -266,7 +268,7 @@ class Responder:
                     process.kill()
             await process.wait()
 
-    def _fail(self, command: str, reason: str) -> None:
+    def _report_failure(self, command: str, reason: str) -> None:
         self._log("WARNING", f"Active response '{printable(command)}' failed: {reason}.")
         self._refuse(command, reason)
 
@@ -274,21 +276,23 @@ class Responder:
         self._write(AgentLogLine(level, text, EXECD))
 
 
-def _program(executable: str) -> str:
+def _program_path(executable: str) -> str:
     return f"active-response/bin/{executable}"
 
 
-async def _talk(process: asyncio.subprocess.Process, line: bytes, decide: _KeysAnswer | None) -> None:
+async def _exchange_messages(
+    process: asyncio.subprocess.Process, line: bytes, decide: _KeysAnswer | None
+) -> None:
     assert process.stdin is not None and process.stdout is not None
     process.stdin.write(line)
     if decide is not None:
-        answer = decide(decode_keys(await _one_line(process.stdout)))
+        answer = decide(decode_keys(await _read_line(process.stdout)))
         if answer and not process.stdin.is_closing():
             process.stdin.write(answer)
     process.stdin.close()
 
 
-async def _one_line(stream: asyncio.StreamReader) -> bytes:
+async def _read_line(stream: asyncio.StreamReader) -> bytes:
     try:
         return await asyncio.wait_for(stream.readline(), KEYS_TIMEOUT_S)
     except ValueError:

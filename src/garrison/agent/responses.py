@@ -84,7 +84,7 @@ def decode_order(payload: bytes) -> ResponseRequest | None:
     return ResponseRequest(value=value, command=command) if isinstance(origin, dict) else None
 
 
-def candidates(order: ResponseRequest, table: Sequence[ResponseEntry]) -> list[ResponseEntry]:
+def find_candidates(order: ResponseRequest, table: Sequence[ResponseEntry]) -> list[ResponseEntry]:
     """The programs that `order` may name, preferred ones first; empty when its command is not allowed."""
     if order.command.startswith("!"):
         name = order.command[1:]

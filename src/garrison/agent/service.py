@@ -20,7 +20,7 @@ from enum import Enum
 from pathlib import Path
 
 from garrison.agent import commands as c
-from garrison.agent.assembly import VERSION, buffer_settings, facts, session_settings
+from garrison.agent.assembly import VERSION, buffer_settings, keepalive_facts, session_settings
 from garrison.agent.config_reader import detect_uname, load_config
 from garrison.agent.config_sync import ConfigurationSync
 from garrison.agent.connection.buffer import EventBuffer
@@ -31,7 +31,7 @@ from garrison.agent.connection.session_driver import AgentSessionDriver
 from garrison.agent.connection.spool_store import AgentSpool, SourceProgress
 from garrison.agent.key_client import KeyClient
 from garrison.agent.log import AgentLog
-from garrison.agent.requests import ActionAfterReply, answer
+from garrison.agent.requests import ActionAfterReply, answer_request
 from garrison.agent.responder import Responder
 from garrison.agent.sources.collector import INTERVAL_S, SAVE_S, Collector
 from garrison.agent.sources.queue_server import LocalQueue
@@ -45,7 +45,7 @@ from garrison.config.model import AgentConfig
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ConfigError, StoreError
-from garrison.core.log import OssecFormatter, add_file
+from garrison.core.log import OssecFormatter, add_file_handler
 from garrison.core.tasks import Stop, TaskSet, every, first_of
 from garrison.wire.response_order import encode_refusal
 
@@ -62,7 +62,7 @@ async def serve(
     home: Path, clock: Clock, entropy: Entropy, stop: Stop, *, reload: asyncio.Event | None = None
 ) -> int:
     """Run the agent of `home` until `stop` is set; returns the exit code. Setting `reload` reloads the configuration."""
-    logger = _logger(home)
+    logger = _make_logger(home)
     try:
         while True:
             run = AgentRun(home, clock, entropy, logger)
@@ -75,11 +75,11 @@ async def serve(
             handler.close()
 
 
-def _logger(home: Path) -> logging.Logger:
+def _make_logger(home: Path) -> logging.Logger:
     logger = logging.getLogger(f"garrison.agent:{str(home).replace('.', '_')}")
     logger.setLevel(logging.INFO)
     if not logger.handlers:
-        add_file(logger, home / "logs/ossec.log", OssecFormatter("wazuh-agentd"))
+        add_file_handler(logger, home / "logs/ossec.log", OssecFormatter("wazuh-agentd"))
     return logger
 
 
@@ -116,7 +116,7 @@ class AgentRun:
             self._responder.start()
             collector = self._task_set.start(self._collector.run(collecting), name="collect")
             timers = self._task_set.start(self._driver.run(self._state.write_changed_status), name="timers")
-            reloads = self._task_set.start(self._reload_on(reload), name="reload")
+            reloads = self._task_set.start(self._reload_on_request(reload), name="reload")
             self._start_periodic_work(collecting)
             await self._wait_for_end(stop, [collector, timers, reloads])
             collecting.set()
@@ -144,7 +144,9 @@ class AgentRun:
         self._log.info(f"Using notify time: {notify:g} and max time to reconnect: {silence:g}")
         self._log.info(f"Version detected -> {uname}")
         self._log.info(f"Started (pid: {os.getpid()}).")
-        session = AgentSession(settings, facts(uname, config, self._store.shared_sums()), entry)
+        session = AgentSession(
+            settings, keepalive_facts(uname, config, self._store.shared_checksums()), entry
+        )
         buffer: EventBuffer[QueuedEvent] = EventBuffer(buffer_settings(config))
         buffer.put_back(self._spool.open())
         self._driver = AgentSessionDriver(
@@ -152,7 +154,7 @@ class AgentRun:
         )
         self._log.send = lambda message: self._driver.offer(QueuedEvent(message))
         self._responder = Responder(
-            self._home, self._clock, self._log.write, self._order_restart, self._report_refusal
+            self._home, self._clock, self._log.write, self._request_restart, self._report_refusal
         )
         self._queue = LocalQueue(self._home / "queue/sockets/queue", self._driver.offer)
         self._queue.open()
@@ -218,7 +220,7 @@ class AgentRun:
             self._task_set.start(every(self._clock, interval_s, job, ending, name=name), name=name)
 
         repeat(SAVE_S, self._save_positions, "positions")
-        repeat(INTERVAL_S, self._count, "statistics")
+        repeat(INTERVAL_S, self._end_statistics_interval, "statistics")
         if (interval_s := self._configuration.config.internal.agent_state_interval_s) > 0:
             repeat(interval_s, self._state.write, "state")
 
@@ -275,7 +277,7 @@ class AgentRun:
             case c.StoreFile() | c.RemoveFile() | c.UnpackBundle():
                 self._configuration.receive_file(command)
             case c.AskAgentModule():
-                self._answer(command)
+                self._answer_request(command)
             case c.RunResponse(payload=payload):
                 self._responder.respond(payload)
             case c.OrderScanModule(text=text):
@@ -283,14 +285,14 @@ class AgentRun:
             case c.EndAgent(exit_code=exit_code):
                 self._end(RunOutcome.FAILED if exit_code else RunOutcome.STOPPED)
 
-    def _answer(self, request: c.AskAgentModule) -> None:
-        reply = answer(request.target, request.payload, self._state.view(self._configuration.config))
+    def _answer_request(self, request: c.AskAgentModule) -> None:
+        reply = answer_request(request.target, request.payload, self._state.view(self._configuration.config))
         now = self._clock.monotonic()
         if reply.lock_s is not None:
             self._restart_locked_until = now + reply.lock_s
         self._driver.do(self._driver.session.answered(request.counter, reply.body, now))
         if reply.after is ActionAfterReply.RESTART:
-            self._order_restart()
+            self._request_restart()
         elif reply.after is ActionAfterReply.RELOAD:
             self._configuration.reload()
         elif reply.after is ActionAfterReply.SCAN_FILES:
@@ -299,7 +301,7 @@ class AgentRun:
     def _report_refusal(self, command: str, reason: str) -> None:
         self._driver.offer(QueuedEvent(encode_refusal(command, reason)))
 
-    def _order_restart(self) -> None:
+    def _request_restart(self) -> None:
         wait_s = self._restart_locked_until - self._clock.monotonic()
         if wait_s > 0:
             self._log.write(
@@ -311,11 +313,11 @@ class AgentRun:
 
     async def _restart_later(self, wait_s: float) -> None:
         await self._clock.sleep(wait_s)
-        self._order_restart()
+        self._request_restart()
 
     # Periodic work
 
-    async def _reload_on(self, reload: asyncio.Event) -> None:
+    async def _reload_on_request(self, reload: asyncio.Event) -> None:
         while True:
             await reload.wait()
             reload.clear()
@@ -334,5 +336,5 @@ class AgentRun:
             self._saved_cursor = cursor
         self._save_patterns(self._collector)
 
-    async def _count(self) -> None:
+    async def _end_statistics_interval(self) -> None:
         self._collector.count()

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from garrison.agent.assembly import internal_view
+from garrison.agent.assembly import format_internal_options
 from garrison.agent.commands import Status
 from garrison.agent.connection.session_driver import AgentSessionDriver
 from garrison.agent.log import AgentLog
-from garrison.agent.requests import AgentState, AgentView, state_file
+from garrison.agent.requests import AgentState, AgentView, format_state_file
 from garrison.agent.sources.collector import Collector
 from garrison.agent.store import AgentStore
 from garrison.config.model import AgentConfig
@@ -36,8 +36,8 @@ class StateReport:
         """Everything that a manager may ask for."""
         return AgentView(
             config=config,
-            internal=internal_view(config.internal),
-            state=self._state(),
+            internal=format_internal_options(config.internal),
+            state=self._current_state(),
             collected=self._collector.statistics(),
         )
 
@@ -45,7 +45,7 @@ class StateReport:
         """Replace the state file."""
         self._written = self._driver.session.status
         try:
-            self._store.write_state(state_file(self._state()))
+            self._store.write_state(format_state_file(self._current_state()))
         except StoreError as error:
             self._log.error(str(error))
 
@@ -54,7 +54,7 @@ class StateReport:
         if self._driver.session.status is not self._written:
             await self.write()
 
-    def _state(self) -> AgentState:
+    def _current_state(self) -> AgentState:
         session, buffer = self._driver.session, self._driver.buffer
         return AgentState(
             status=session.status.value,

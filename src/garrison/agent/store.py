@@ -11,7 +11,7 @@ import os
 import stat
 from pathlib import Path
 
-from garrison.agent.bundle import BUNDLE, Unpacked, surplus
+from garrison.agent.bundle import BUNDLE, Unpacked, find_obsolete_files
 from garrison.agent.sources.journald import is_cursor
 from garrison.agent.sources.tail import FilePattern, Position, decode_positions, encode_positions
 from garrison.core.errors import StoreError
@@ -60,9 +60,9 @@ class AgentStore:
 
     # Shared files
 
-    def shared_sums(self) -> tuple[str | None, str | None]:
+    def shared_checksums(self) -> tuple[str | None, str | None]:
         """MD5 of agent.conf and of merged.mg; None for a missing file."""
-        return _md5(self.shared / "agent.conf"), _md5(self.shared / BUNDLE)
+        return _file_md5(self.shared / "agent.conf"), _file_md5(self.shared / BUNDLE)
 
     def store_shared(self, name: str, content: bytes) -> None:
         """Write `content` to etc/shared/`name`, a checked name without a folder."""
@@ -84,7 +84,7 @@ class AgentStore:
         for path, data in bundle.files.items():
             self._clear_path(path)
             write_atomic(self.shared / path, data, 0o640, durable=False)
-        for path in surplus(self._present(), bundle):
+        for path in find_obsolete_files(self._list_shared_files(), bundle):
             (self.shared / path).unlink()
         self._drop_empty_folders()
         write_atomic(self.shared / BUNDLE, content, 0o640)
@@ -101,7 +101,7 @@ class AgentStore:
         if path.is_dir() and not path.is_symlink():
             _remove_tree(path)
 
-    def _present(self) -> list[str]:
+    def _list_shared_files(self) -> list[str]:
         present = []
         for folder, _, names in os.walk(self.shared):
             present += [str((Path(folder) / name).relative_to(self.shared)) for name in names]
@@ -226,7 +226,7 @@ def read_text(path: Path) -> str | None:
         raise StoreError(str(path), error.strerror or str(error)) from error
 
 
-def _md5(path: Path) -> str | None:
+def _file_md5(path: Path) -> str | None:
     try:
         return hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest()
     except OSError:

@@ -51,8 +51,8 @@ class AttackTable:
         revoked id shows the names of its last successor, and `current_id` then has the present id of each. In a mark
         of pairs, a tactic counts if it belongs to its technique.
         """
-        pairs = [(_text(tactic), _text(technique)) for tactic, technique in mark.pairs]
-        written = list(dict.fromkeys(technique for _, technique in pairs)) or list(map(_text, mark.ids))
+        pairs = [(_decode_id(tactic), _decode_id(technique)) for tactic, technique in mark.pairs]
+        written = list(dict.fromkeys(technique for _, technique in pairs)) or list(map(_decode_id, mark.ids))
         if not written:
             return None
         ids = sorted(written, key=lambda technique: technique not in self.techniques)
@@ -82,11 +82,11 @@ class AttackTable:
     def unknown(self, mark: MitreMark) -> tuple[str, ...]:
         """Return the ids of the mark that are not in the table."""
         named = [*mark.ids, *(part for pair in mark.pairs for part in pair)]
-        ids = map(_text, named)
+        ids = map(_decode_id, named)
         return tuple(part for part in ids if part not in self.techniques and part not in self.tactics)
 
 
-def _text(identity: bytes) -> str:
+def _decode_id(identity: bytes) -> str:
     return identity.decode("utf-8", "surrogateescape")
 
 
@@ -118,7 +118,7 @@ def attack_table() -> AttackTable:
 
 
 @lru_cache(MAX_MARKS)
-def shown_mitre(mark: MitreMark) -> dict[str, list[str]] | None:
+def mitre_object(mark: MitreMark) -> dict[str, list[str]] | None:
     """Return the object `mitre` of an alert, for `Context`.
 
     Callers must not change it. Logs unknown ids once per mark.

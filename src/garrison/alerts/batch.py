@@ -7,7 +7,14 @@ from datetime import tzinfo
 from garrison.alerts.line import AlertLines
 from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context, text_of
-from garrison.alerts.render import alert_text, archive_text, custom_text, firewall_text, is_archived, stamp
+from garrison.alerts.render import (
+    alert_text,
+    archive_text,
+    custom_text,
+    firewall_text,
+    format_timestamp,
+    is_archived,
+)
 from garrison.alerts.rotation import (
     ALERTS_JSON,
     ALERTS_TEXT,
@@ -49,13 +56,13 @@ class RecordBatch:
         """Add the records of one verdict; return the line for alerts.json if there is an alert."""
         event = verdict.event
         if self._firewall is not None and event.category == "firewall" and not verdict.is_further:
-            if line := firewall_text(event, self._stamp(event.at)):
+            if line := firewall_text(event, self._format_time(event.at)):
                 self._firewall.append(line)
         if self._is_archiving and is_archived(event) and not verdict.is_further:
             if self._archives_json is not None:
                 self._archives_json.append(self._lines.archive(verdict, _alert_id(verdict, self._offset)))
             if self._archives_text is not None:
-                self._archives_text.append(archive_text(event, self._stamp(event.at)))
+                self._archives_text.append(archive_text(event, self._format_time(event.at)))
         if verdict.is_alert and verdict.level > 0:
             return self._add_alert(verdict, event_id)
         if verdict.is_recorded:  # an active response may ask for its line
@@ -78,21 +85,21 @@ class RecordBatch:
             counted = alert
             self._alerts_json.append(alert)
         if self._alerts_text is not None:
-            counted = self._text(verdict, alert_id)
+            counted = self._format_text_record(verdict, alert_id)
             self._alerts_text.append(counted)
         self._offset += len(counted)
         return alert
 
-    def _text(self, verdict: Verdict, alert_id: str) -> bytes:
+    def _format_text_record(self, verdict: Verdict, alert_id: str) -> bytes:
         if self._layout is not None:
             return custom_text(self._layout, verdict, alert_id)
         labels = self._context.labels(text_of(verdict.event.agent_id)) or ()
-        return alert_text(verdict, alert_id, self._stamp(verdict.event.at), labels)
+        return alert_text(verdict, alert_id, self._format_time(verdict.event.at), labels)
 
-    def _stamp(self, at: float) -> bytes:
+    def _format_time(self, at: float) -> bytes:
         if int(at) != self._second:
             self._second = int(at)
-            self._when = stamp(self._second, self._zone)
+            self._when = format_timestamp(self._second, self._zone)
         return self._when
 
 

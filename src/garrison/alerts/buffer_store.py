@@ -103,8 +103,10 @@ class OutputBuffers:
             log.error("Alerts that the last run could not write cannot be read: %s", error)
             return
         for stream, store in self._stores.items():
-            store.restore(each for each in records if each.file.stream == stream)
-        if off := {each.file.stream.link_path for each in records if each.file.stream not in self._stores}:
+            store.restore(record for record in records if record.file.stream == stream)
+        if off := {
+            record.file.stream.link_path for record in records if record.file.stream not in self._stores
+        }:
             log.warning(
                 "Records that the last run could not write are dropped, because %s is disabled",
                 ", ".join(off),
@@ -127,7 +129,7 @@ class OutputBuffers:
             self._has_room.clear()
         return self._has_room.is_set()
 
-    def note_analyzed(self, events: int) -> None:
+    def record_analyzed(self, events: int) -> None:
         """Note that `events` were analyzed since the start, and that `write` received all their verdicts."""
         self._analyzed = events
         if not self.pending_bytes:
@@ -236,10 +238,10 @@ class OutputBuffers:
             except StoreError as error:
                 failure = failure or error
         if failure is None and self._has_unwritten:
-            failure = self._forget_unwritten()
+            failure = self._delete_saved_records()
         return failure
 
-    def _forget_unwritten(self) -> StoreError | None:
+    def _delete_saved_records(self) -> StoreError | None:
         """Delete the saved records of the last run after their files are synced to disk."""
         assert self._unwritten is not None
         try:
@@ -311,7 +313,7 @@ class OutputBuffers:
             except TimeoutError:
                 is_hung = True
         if self.pending_bytes:
-            self._keep()
+            self._save_unwritten()
         if is_hung:
             return
         for store in self._stores.values():
@@ -320,9 +322,9 @@ class OutputBuffers:
             except OSError as error:
                 log.error("%s may be incomplete on the disk: %s", store.stream.link_path, error.strerror)
 
-    def _keep(self) -> None:
+    def _save_unwritten(self) -> None:
         """Save the unwritten records for the next start."""
-        records = [each for store in self._stores.values() for each in store.unwritten()]
+        records = [record for store in self._stores.values() for record in store.unwritten()]
         try:
             if self._unwritten is None:
                 raise StoreError("queue", "there is no file for them")
@@ -339,7 +341,7 @@ class OutputBuffers:
             self.written(self._analyzed)
             log.warning(
                 "%d bytes of alerts could not be written before the end; the next start writes them.",
-                sum(len(each.data) for each in records),
+                sum(len(record.data) for record in records),
             )
 
 

@@ -20,8 +20,8 @@ from garrison.alerts.rotation import (
     DayEnd,
     FileDigests,
     OutputStream,
-    day_ends,
-    sum_text,
+    find_unfinished_days,
+    format_sum_file,
 )
 from garrison.core.errors import StoreError
 from garrison.core.files import write_atomic
@@ -35,7 +35,7 @@ def close_days(
 ) -> None:
     """Sign and compress all open days before `today`; raises `StoreError` at the first failure."""
     for stream in streams:
-        for end in day_ends(
+        for end in find_unfinished_days(
             stream, names_by_month(logs / stream.folder), today, sign=sign, compress=compress
         ):
             try:
@@ -46,18 +46,18 @@ def close_days(
 
 def _close_day(logs: Path, end: DayEnd) -> None:
     if end.sign:
-        current = _digests([logs / part.path for part in end.parts])
-        chained = _digests([logs / end.chained_path])
+        current = _compute_digests([logs / part.path for part in end.parts])
+        chained = _compute_digests([logs / end.chained_path])
         path = logs / end.sum_path
         if not path.parent.is_dir():
             path.parent.mkdir(parents=True)
-        write_atomic(path, sum_text(end, current, chained).encode(), FILE_MODE)
+        write_atomic(path, format_sum_file(end, current, chained).encode(), FILE_MODE)
     if end.compress:
         for part in end.parts:
             _compress(logs / part.path)
 
 
-def _digests(paths: list[Path]) -> FileDigests:
+def _compute_digests(paths: list[Path]) -> FileDigests:
     present = [path for path in paths if path.is_file()]
     if not present:
         return ABSENT

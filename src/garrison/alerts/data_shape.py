@@ -50,15 +50,15 @@ class DataShapes:
 
     def of(self, key: Key) -> DataShape:
         """Return the template for these names. Raises `TypeError` for names that are not UTF-8."""
-        found = self._known.get(key)
-        if found is None:
-            found = make_shape(key)
+        shape = self._known.get(key)
+        if shape is None:
+            shape = make_shape(key)
             size = sum(map(len, key[1]))
             if size <= MAX_NAME_BYTES:
-                self._keep(key, found, size)
-        return found
+                self._cache_shape(key, shape, size)
+        return shape
 
-    def _keep(self, key: Key, shape: DataShape, size: int) -> None:
+    def _cache_shape(self, key: Key, shape: DataShape, size: int) -> None:
         weight = _OVERHEAD_BYTES + 2 * size + sum(map(len, shape.pieces)) + 100 * len(shape.pieces)
         if self._bytes + weight > MAX_KEPT_BYTES:
             self._known.clear()
@@ -77,11 +77,11 @@ def make_shape(key: Key) -> DataShape:
     order: list[int] = []
     pieces: list[bytes] = []
     if members:
-        _walk(members, order, pieces)
+        _fill_template(members, order, pieces)
     return DataShape(order, pieces)
 
 
-def _walk(members: dict[str, Any], order: list[int], pieces: list[bytes]) -> None:
+def _fill_template(members: dict[str, Any], order: list[int], pieces: list[bytes]) -> None:
     """Fill `order` and `pieces` from `members`. Uses a list instead of recursion, so that depth is not limited."""
     text = bytearray(b"{")
     waiting: list[Sequence[tuple[str, Any]]] = [list(members.items())]

@@ -54,45 +54,45 @@ class SpoolLines:
             if event.decoder is not None:
                 row["c"], row["b"] = event.decoder.name, event.decoder.parent
             if rule is not None:
-                row["r"], row["s"] = rules.get(rule) or self._rule(verdict, rule), verdict.description
+                row["r"], row["s"] = rules.get(rule) or self._encode_rule(verdict, rule), verdict.description
             if event.dynamic or event.extra:
-                row["d"] = _fields(event)
+                row["d"] = _decoded_fields(event)
             elif event.static:
                 row["d"] = event.static
             try:
                 lines.append(orjson.dumps(row, bytes.decode, orjson.OPT_APPEND_NEWLINE))
             except TypeError:  # invalid UTF-8
-                lines.append(orjson.dumps(row, _encoded, orjson.OPT_APPEND_NEWLINE))
+                lines.append(orjson.dumps(row, _to_fragment, orjson.OPT_APPEND_NEWLINE))
         return lines
 
     def _source(self, origin: bytes, event: Event) -> orjson.Fragment | None:
         if not is_archived(event):
             return None
         name = self._context.manager_name if event.agent_id == LOCAL_AGENT else event.hostname
-        source = _encoded(
+        source = _to_fragment(
             {"o": origin, "i": event.agent_id, "n": name, "l": record.location_without_agent(event)}
         )
         if len(origin) <= MAX_AGENT_BYTES and event.forwarded is None:
             self._sources[origin] = source
         return source
 
-    def _rule(self, verdict: Verdict, rule: RuleInfo) -> orjson.Fragment:
+    def _encode_rule(self, verdict: Verdict, rule: RuleInfo) -> orjson.Fragment:
         shown = record.rule_object(verdict, rule, self._context)
         techniques = shown.get("mitre", {}).get("id")
-        self._rules[rule] = _encoded(
+        self._rules[rule] = _to_fragment(
             {"i": shown["id"], "l": rule.level, "g": shown["groups"], "t": techniques}
         )
         return self._rules[rule]
 
 
-def _encoded(value: Any) -> orjson.Fragment:
+def _to_fragment(value: Any) -> orjson.Fragment:
     return orjson.Fragment(encode_json(value))
 
 
-def _fields(event: Event) -> dict[str, Any] | orjson.Fragment:
+def _decoded_fields(event: Event) -> dict[str, Any] | orjson.Fragment:
     """Return all decoded fields. The first of equal names counts, as in an alert."""
     if event.extra is not None:
-        return _encoded({f"syscheck.{name}": value for name, value in event.extra.items()})
+        return _to_fragment({f"syscheck.{name}": value for name, value in event.extra.items()})
     fields = dict(event.static)
     for name, value in event.dynamic:
         fields.setdefault(name.decode("utf-8", "replace"), value)

@@ -26,27 +26,27 @@ _SHORT: Final = {
 }
 
 
-def table_keeping(kept: bytes) -> bytes:
+def make_translate_table(kept: bytes) -> bytes:
     """Return a table for `translate` that changes all bytes outside `kept`. No search for such bytes is as fast."""
     return bytes([byte if byte in kept else byte ^ 1 for byte in range(256)])
 
 
 PRINTABLE_ASCII: Final = bytes(range(0x20, 0x7F))
-_KEEPS_UNESCAPED: Final = table_keeping(_ESCAPED.sub(b"", PRINTABLE_ASCII))
+_KEEPS_UNESCAPED: Final = make_translate_table(_ESCAPED.sub(b"", PRINTABLE_ASCII))
 _dumps: Final = orjson.dumps
 
 MAX_CHECKED_BYTES: Final = 256
 """Longer texts go to orjson at once."""
 
 
-def escaped(text: bytes) -> bytes:
+def escape_json_string(text: bytes) -> bytes:
     """Return the JSON string of `text` without its quotes."""
     if len(text) <= MAX_CHECKED_BYTES and text.translate(_KEEPS_UNESCAPED) == text:
         return text
     try:
         return _dumps(text.decode())[1:-1]
     except UnicodeDecodeError:
-        return _text(text)[1:-1]
+        return _encode_string(text)[1:-1]
 
 
 def encode_json(value: Any) -> bytes:
@@ -54,7 +54,7 @@ def encode_json(value: Any) -> bytes:
     try:
         return orjson.dumps(value)
     except TypeError:
-        return encode_foreign(value)
+        return encode_any_json(value)
 
 
 class _Raw:
@@ -64,7 +64,7 @@ class _Raw:
         self.text = text
 
 
-def encode_foreign(value: Any) -> bytes:
+def encode_any_json(value: Any) -> bytes:
     """Return the same as `encode_json`, for any bytes, depth of nesting and size of integer."""
     pieces: list[bytes] = []
     waiting: list[Any] = [value]
@@ -73,13 +73,13 @@ def encode_foreign(value: Any) -> bytes:
         if isinstance(item, _Raw):
             pieces.append(item.text)
         elif isinstance(item, str | bytes):
-            pieces.append(_text(item))
+            pieces.append(_encode_string(item))
         elif isinstance(item, dict):
             waiting.append(_Raw(b"}"))
-            waiting.extend(reversed(_members(item)))
+            waiting.extend(reversed(_object_tokens(item)))
         elif isinstance(item, list | tuple):
             waiting.append(_Raw(b"]"))
-            waiting.extend(reversed(_elements(item)))
+            waiting.extend(reversed(_array_tokens(item)))
         elif isinstance(item, int) and not isinstance(item, bool):
             pieces.append(b"%d" % item)
         else:
@@ -87,15 +87,15 @@ def encode_foreign(value: Any) -> bytes:
     return b"".join(pieces)
 
 
-def _members(value: dict[Any, Any]) -> list[Any]:
+def _object_tokens(value: dict[Any, Any]) -> list[Any]:
     members: list[Any] = [_Raw(b"{")]
     for name, member in value.items():
         comma = b"," if len(members) > 1 else b""
-        members += [_Raw(comma + _text(name) + b":"), member]
+        members += [_Raw(comma + _encode_string(name) + b":"), member]
     return members
 
 
-def _elements(value: list[Any] | tuple[Any, ...]) -> list[Any]:
+def _array_tokens(value: list[Any] | tuple[Any, ...]) -> list[Any]:
     elements: list[Any] = [_Raw(b"[")]
     for element in value:
         if len(elements) > 1:
@@ -104,7 +104,7 @@ def _elements(value: list[Any] | tuple[Any, ...]) -> list[Any]:
     return elements
 
 
-def _text(text: str | bytes) -> bytes:
+def _encode_string(text: str | bytes) -> bytes:
     if isinstance(text, bytes):
         raw = text
     else:
@@ -112,9 +112,9 @@ def _text(text: str | bytes) -> bytes:
             raw = text.encode("utf-8", "surrogateescape")
         except UnicodeEncodeError:
             raw = text.encode("utf-8", "surrogatepass")  # a lone surrogate must not raise an error
-    return b'"' + _ESCAPED.sub(_escape, raw) + b'"'
+    return b'"' + _ESCAPED.sub(_escape_match, raw) + b'"'
 
 
-def _escape(found: re.Match[bytes]) -> bytes:
+def _escape_match(found: re.Match[bytes]) -> bytes:
     char = found[0]
     return _SHORT.get(char) or b"\\u%04x" % char[0]

@@ -28,18 +28,18 @@ def labels_of_keepalive(text: str, *, shows_hidden: bool = False) -> Labels | No
 
 
 def _decode_labels(text: str, shows_hidden: bool) -> Labels | None:
-    found = []
+    labels = []
     for line in text.splitlines():
         is_hidden = line.startswith('!"')
         key, quote, value = line.removeprefix("!").removeprefix('"').partition('":')
         if quote and line.startswith(('"', '!"')):
-            found.append((key, value, is_hidden))
-    return shown_labels(found, shows_hidden=shows_hidden)
+            labels.append((key, value, is_hidden))
+    return visible_labels(labels, shows_hidden=shows_hidden)
 
 
-def shown_labels(labels: Iterable[tuple[str, str, bool]], *, shows_hidden: bool) -> Labels | None:
+def visible_labels(labels: Iterable[tuple[str, str, bool]], *, shows_hidden: bool) -> Labels | None:
     """Return the visible ones of (name, text, is_hidden); None without labels. Names with `_` in front are internal."""
-    own = [each for each in labels if not each[0].startswith("_")]
+    own = [label for label in labels if not label[0].startswith("_")]
     if not own:
         return None
     return tuple((key, value) for key, value, is_hidden in own if shows_hidden or not is_hidden)

@@ -17,10 +17,10 @@ import orjson
 
 from garrison.alerts import record
 from garrison.alerts.data_shape import DataShapes
-from garrison.alerts.json_text import encode_json, escaped
+from garrison.alerts.json_text import encode_json, escape_json_string
 from garrison.alerts.labels import Labels
 from garrison.alerts.record import Context
-from garrison.analysis.decoders.predecode import shown_hostname
+from garrison.analysis.decoders.predecode import output_hostname
 from garrison.analysis.event import LOCAL_AGENT, DecoderInfo, Event, RuleInfo, Verdict
 
 LINE_END: Final = b"\n"
@@ -54,9 +54,9 @@ class AlertLines:
         self._decoders: dict[int, tuple[DecoderInfo | None, bytes]] = {}
         self._shapes = DataShapes()
         self._manager = b',"manager":' + _dumps({"name": context.manager_name}) + b',"id":"'
-        self._cluster = b'"' + self._cluster_part()
+        self._cluster = b'"' + self._encode_cluster()
 
-    def _cluster_part(self) -> bytes:
+    def _encode_cluster(self) -> bytes:
         context = self._context
         if context.cluster_name is None:
             return b""
@@ -69,7 +69,7 @@ class AlertLines:
         """Return the line for alerts.json; `alert_id` is `SECONDS.OFFSET`."""
         rule_info = verdict.rule
         try:
-            line = self._line(
+            line = self._encode_line(
                 verdict, alert_id, rule_info, shows_log=rule_info is None or rule_info.shows_full_log
             )
         except (UnicodeError, TypeError):
@@ -80,29 +80,29 @@ class AlertLines:
         """Return the line for archives.json: always with the full log, and with the rule only if its level is above 0."""
         rule_info = verdict.rule if verdict.level > 0 else None
         try:
-            line = self._line(verdict, alert_id, rule_info, shows_log=True)
+            line = self._encode_line(verdict, alert_id, rule_info, shows_log=True)
         except (UnicodeError, TypeError):
             line = None
         return line or encode_json(record.archive_object(verdict, self._context, alert_id)) + LINE_END
 
-    def _line(
+    def _encode_line(
         self, verdict: Verdict, alert_id: str, rule_info: RuleInfo | None, *, shows_log: bool
     ) -> bytes | None:
         """Return None for events that `record` must encode. Some names and arrays raise `UnicodeError` or `TypeError`."""
         event = verdict.event
         if event.extra is not None or (event.agent_id == LOCAL_AGENT and event.location.startswith(b"(")):
             return None
-        pieces = [self._timestamp(event.at)]
+        pieces = [self._encode_timestamp(event.at)]
         if rule_info is not None:
-            if record.names_compliance(verdict, rule_info):
+            if record.has_own_compliance(verdict, rule_info):
                 return None
-            head, middle, tail = self._rule(rule_info)
+            head, middle, tail = self._encode_rule(rule_info)
             _add_text(pieces, head, verdict.description)
             pieces.append(middle)
             if tail is not None:
                 pieces.append(str(verdict.fired_times).encode())
                 pieces.append(tail)
-        pieces += (self._agent(verdict), self._manager, alert_id.encode(), self._cluster)
+        pieces += (self._encode_agent(verdict), self._manager, alert_id.encode(), self._cluster)
         if len(verdict.previous) > 1 and verdict.previous[1]:
             _add_text(pieces, b',"previous_output":"', b"\n".join(verdict.previous))
         if shows_log:
@@ -110,7 +110,7 @@ class AlertLines:
         is_first = event.program_name is not None or event.timestamp is not None
         if is_first:
             _add_header(pieces, event)
-        pieces.append(self._decoder(event.decoder))
+        pieces.append(self._encode_decoder(event.decoder))
         if verdict.previous_log is not None:
             _add_text(pieces, b',"previous_log":"', verdict.previous_log)
         if event.static or event.dynamic:
@@ -138,56 +138,56 @@ class AlertLines:
         for at, place in enumerate(shape.order):
             value, after = values[place], shape.pieces[at + 1]
             may_be_array = value.startswith(b"[") and place >= len(static)
-            if may_be_array and (array := record.json_array(value.decode())) is not None:
+            if may_be_array and (array := record.parse_json_array(value.decode())) is not None:
                 pieces.append(before[:-1])
                 pieces.append(_dumps(array))
                 before = after[1:]
             else:
                 pieces.append(before)
-                pieces.append(escaped(value))
+                pieces.append(escape_json_string(value))
                 before = after
         pieces.append(before)
 
-    def _timestamp(self, at: float) -> bytes:
+    def _encode_timestamp(self, at: float) -> bytes:
         """Return the start of a line. The events of one batch have the same time."""
         if at != self._at:
-            self._at, self._start = at, b'{"timestamp":"' + record.local_time(at).encode() + _QUOTE
+            self._at, self._start = at, b'{"timestamp":"' + record.format_local_time(at).encode() + _QUOTE
         return self._start
 
-    def _rule(self, rule_info: RuleInfo) -> tuple[bytes, bytes, bytes | None]:
+    def _encode_rule(self, rule_info: RuleInfo) -> tuple[bytes, bytes, bytes | None]:
         """Return the parts before the description, before the counter, and after it; None as last part without a
         counter."""
-        found = self._rules.get(rule_info)
-        if found is None:
-            found = _keep(self._rules, rule_info, _rule_pieces(rule_info, self._context))
-        return found
+        parts = self._rules.get(rule_info)
+        if parts is None:
+            parts = _cache_value(self._rules, rule_info, _encode_rule_parts(rule_info, self._context))
+        return parts
 
-    def _agent(self, verdict: Verdict) -> bytes:
+    def _encode_agent(self, verdict: Verdict) -> bytes:
         event, context = verdict.event, self._context
         identity = event.agent_id.decode()
         where = event.location.partition(b"->")[0] if event.location.startswith(b"(") else b""
         address, labels = context.agent_ip(identity), context.labels(identity)
         key = (event.agent_id, where, event.hostname if where else b"", address, labels)
-        found = self._agents.get(key)
-        if found is None:
+        encoded = self._agents.get(key)
+        if encoded is None:
             made = b',"agent":' + _dumps(record.agent_object(event, context))
             if len(made) > MAX_AGENT_BYTES:
                 return made
-            found = _keep(self._agents, key, made)
-        return found
+            encoded = _cache_value(self._agents, key, made)
+        return encoded
 
-    def _decoder(self, decoder_info: DecoderInfo | None) -> bytes:
-        found = self._decoders.get(id(decoder_info))
-        if found is None or found[0] is not decoder_info:
+    def _encode_decoder(self, decoder_info: DecoderInfo | None) -> bytes:
+        cached = self._decoders.get(id(decoder_info))
+        if cached is None or cached[0] is not decoder_info:
             made = b',"decoder":' + _dumps(record.decoder_object(decoder_info))
-            found = _keep(self._decoders, id(decoder_info), (decoder_info, made))
-        return found[1]
+            cached = _cache_value(self._decoders, id(decoder_info), (decoder_info, made))
+        return cached[1]
 
 
 def _add_text(pieces: list[bytes], before: bytes, text: bytes) -> None:
     """Add `text` in quotes; `before` contains the opening one."""
     pieces.append(before)
-    pieces.append(escaped(text))
+    pieces.append(escape_json_string(text))
     pieces.append(_QUOTE)
 
 
@@ -200,7 +200,7 @@ def _add_header(pieces: list[bytes], event: Event) -> None:
     if event.timestamp is not None:
         _add_text(pieces, before + b'timestamp":"', event.timestamp)
         before = b',"'
-    hostname = shown_hostname(event.full_log, event.header_host)
+    hostname = output_hostname(event.full_log, event.header_host)
     if hostname is not None:
         _add_text(pieces, before + b'hostname":"', hostname)
         before = b',"'
@@ -208,7 +208,7 @@ def _add_header(pieces: list[bytes], event: Event) -> None:
         pieces.append(b"}")
 
 
-def _keep(table: dict[_Key, _Value], key: _Key, value: _Value) -> _Value:
+def _cache_value(table: dict[_Key, _Value], key: _Key, value: _Value) -> _Value:
     """Cache `value`; empty a full table first, so that old rules and agents do not accumulate."""
     if len(table) >= MAX_CACHED:
         table.clear()
@@ -216,7 +216,7 @@ def _keep(table: dict[_Key, _Value], key: _Key, value: _Value) -> _Value:
     return value
 
 
-def _rule_pieces(rule_info: RuleInfo, context: Context) -> tuple[bytes, bytes, bytes | None]:
+def _encode_rule_parts(rule_info: RuleInfo, context: Context) -> tuple[bytes, bytes, bytes | None]:
     """Return the encoded rule, split at the description (its first text) and at the counter."""
     blank = Verdict(event=_NO_EVENT, rule=rule_info, description=_DESCRIPTION.encode(), fired_times=_COUNTER)
     whole = b',"rule":' + _dumps(record.rule_object(blank, rule_info, context))

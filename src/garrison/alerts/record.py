@@ -21,7 +21,7 @@ from typing import Any, Final, NamedTuple
 import orjson
 
 from garrison.alerts.labels import Labels
-from garrison.analysis.decoders.predecode import shown_hostname
+from garrison.analysis.decoders.predecode import output_hostname
 from garrison.analysis.event import (
     LOCAL_AGENT,
     STATIC_FIELDS,
@@ -88,49 +88,49 @@ def text_of(data: bytes) -> str:
 def alert_object(verdict: Verdict, context: Context, alert_id: str) -> dict[str, Any]:
     """Return the object of an alert; `alert_id` is `SECONDS.OFFSET`. A level of 0 is omitted."""
     shows_log = verdict.rule is None or verdict.rule.shows_full_log
-    return _object(verdict, context, alert_id, with_rule=verdict.rule is not None, shows_log=shows_log)
+    return _build_alert(verdict, context, alert_id, with_rule=verdict.rule is not None, shows_log=shows_log)
 
 
 def archive_object(verdict: Verdict, context: Context, alert_id: str) -> dict[str, Any]:
     """Return the object for the archives: always with the full log, and with the rule only if its level is above 0."""
-    return _object(verdict, context, alert_id, with_rule=verdict.level > 0, shows_log=True)
+    return _build_alert(verdict, context, alert_id, with_rule=verdict.level > 0, shows_log=True)
 
 
 def log_test_object(verdict: Verdict, context: Context, alert_id: str) -> dict[str, Any]:
     """Return the object for the log test: its `rule` also has a level of 0, as last member."""
-    found = alert_object(verdict, context, alert_id)
+    alert = alert_object(verdict, context, alert_id)
     if verdict.rule is not None and verdict.rule.level == 0:
-        found["rule"]["level"] = 0
-    return found
+        alert["rule"]["level"] = 0
+    return alert
 
 
-def _object(
+def _build_alert(
     verdict: Verdict, context: Context, alert_id: str, *, with_rule: bool, shows_log: bool
 ) -> dict[str, Any]:
     event = verdict.event
-    found: dict[str, Any] = {"timestamp": local_time(event.at)}
+    alert: dict[str, Any] = {"timestamp": format_local_time(event.at)}
     if with_rule and verdict.rule is not None:
-        found["rule"] = rule_object(verdict, verdict.rule, context)
+        alert["rule"] = rule_object(verdict, verdict.rule, context)
     agentless = agentless_object(event)
     if agentless is None:
-        found["agent"] = agent_object(event, context)
-    found["manager"] = {"name": context.manager_name}
-    found["id"] = alert_id
+        alert["agent"] = agent_object(event, context)
+    alert["manager"] = {"name": context.manager_name}
+    alert["id"] = alert_id
     if context.cluster_name is not None:
-        found["cluster"] = {"name": context.cluster_name}
+        alert["cluster"] = {"name": context.cluster_name}
         if context.node_name is not None:
-            found["cluster"]["node"] = context.node_name
+            alert["cluster"]["node"] = context.node_name
     if len(verdict.previous) > 1 and verdict.previous[1]:
-        found["previous_output"] = text_of(b"\n".join(verdict.previous))
+        alert["previous_output"] = text_of(b"\n".join(verdict.previous))
     if shows_log:
-        found["full_log"] = text_of(event.full_log)
+        alert["full_log"] = text_of(event.full_log)
     if event.extra is not None:
-        found["syscheck"] = dict(event.extra)
-    _add_decoding(found, verdict)
-    found["location"] = text_of(location_without_agent(event))
+        alert["syscheck"] = dict(event.extra)
+    _add_decoding(alert, verdict)
+    alert["location"] = text_of(location_without_agent(event))
     if agentless is not None:
-        found["agentless"] = agentless
-    return found
+        alert["agentless"] = agentless
+    return alert
 
 
 def _add_decoding(found: dict[str, Any], verdict: Verdict) -> None:
@@ -148,7 +148,7 @@ def _add_decoding(found: dict[str, Any], verdict: Verdict) -> None:
         found["predecoder"] = header
 
 
-def local_time(at: float) -> str:
+def format_local_time(at: float) -> str:
     """Return `2026-11-25T03:19:03.666+0000`: local time with truncated milliseconds."""
     text = time.strftime("%Y-%m-%dT%H:%M:%S%z", time.localtime(int(at)))
     return f"{text[:-5]}.{milliseconds(at):03d}{text[-5:]}"
@@ -177,8 +177,8 @@ def rule_object(verdict: Verdict, rule_info: RuleInfo, context: Context) -> dict
     if rule_info.shows_counter:
         rule["firedtimes"] = verdict.fired_times
     rule["mail"] = rule_info.is_mailed
-    rule.update(_groups(rule_info.groups))
-    if names_compliance(verdict, rule_info):
+    rule.update(_split_groups(rule_info.groups))
+    if has_own_compliance(verdict, rule_info):
         _add_compliance(rule, verdict.event)
     if rule_info.matches:
         rule["sigma"] = [_match_object(match) for match in rule_info.matches]
@@ -187,11 +187,11 @@ def rule_object(verdict: Verdict, rule_info: RuleInfo, context: Context) -> dict
 
 def _match_object(match: SigmaMatch) -> dict[str, Any]:
     """Return one entry of `rule.sigma`. The license of the public rules demands that alerts name the author."""
-    found = {"id": str(match.id), "level": match.level, "description": match.title, "uuid": match.uuid}
-    return {**found, "author": match.author} if match.author else found
+    entry = {"id": str(match.id), "level": match.level, "description": match.title, "uuid": match.uuid}
+    return {**entry, "author": match.author} if match.author else entry
 
 
-def names_compliance(verdict: Verdict, rule_info: RuleInfo) -> bool:
+def has_own_compliance(verdict: Verdict, rule_info: RuleInfo) -> bool:
     """Return True for events with their own compliance data: rootcheck and configuration assessment."""
     decoder = verdict.event.decoder
     is_assessment = decoder is not None and decoder.name == b"sca"
@@ -203,9 +203,9 @@ def names_compliance(verdict: Verdict, rule_info: RuleInfo) -> bool:
 def _add_compliance(rule: dict[str, Any], event: Event) -> None:
     """Add the compliance data of a rootcheck log (`{PCI_DSS: 2.2, 2.2.1}`) or of an assessment."""
     if "rootcheck" in rule["groups"]:
-        for found in _COMPLIANCE_MARK.finditer(event.full_log):
-            values = [value.strip() for value in found[2].decode("ascii").split(",")]
-            rule[found[1].decode("ascii").lower()] = values
+        for match in _COMPLIANCE_MARK.finditer(event.full_log):
+            values = [value.strip() for value in match[2].decode("ascii").split(",")]
+            rule[match[1].decode("ascii").lower()] = values
     for name, value in event.dynamic:
         standard = name.removeprefix(_COMPLIANCE_PREFIX)
         if standard != name:
@@ -214,7 +214,7 @@ def _add_compliance(rule: dict[str, Any], event: Event) -> None:
                 listed += [part.strip() for part in text_of(value).split(",")]
 
 
-def _groups(raw: bytes) -> dict[str, list[str]]:
+def _split_groups(raw: bytes) -> dict[str, list[str]]:
     """Return `groups`, then one list for each compliance standard, in the order of first appearance."""
     groups: list[str] = []
     standards: dict[str, list[str]] = {}
@@ -262,8 +262,8 @@ def location_without_agent(event: Event) -> bytes:
     """Return the location without the agent or agentless host in front of it."""
     if event.agent_id == LOCAL_AGENT and agentless_object(event) is None:
         return event.location
-    _, found, source = event.location.partition(b">")
-    return source if found else event.location
+    _, separator, source = event.location.partition(b">")
+    return source if separator else event.location
 
 
 def header_object(event: Event) -> dict[str, str]:
@@ -273,7 +273,7 @@ def header_object(event: Event) -> dict[str, str]:
         header["program_name"] = text_of(event.program_name)
     if event.timestamp is not None:
         header["timestamp"] = text_of(event.timestamp)
-    hostname = shown_hostname(event.full_log, event.header_host)
+    hostname = output_hostname(event.full_log, event.header_host)
     if hostname is not None:
         header["hostname"] = text_of(hostname)
     return header
@@ -303,12 +303,12 @@ def data_object(event: Event) -> dict[str, Any]:
         for raw, value in event.dynamic:
             if value or raw.startswith(b"syscheck_"):
                 text = value.decode("utf-8", "surrogateescape")
-                array = json_array(text) if text[:1] == "[" else None
+                array = parse_json_array(text) if text[:1] == "[" else None
                 put(field_path(raw), text if array is None else array)
     return members
 
 
-def json_array(text: str) -> list[Any] | None:
+def parse_json_array(text: str) -> list[Any] | None:
     """Return the JSON array in `text`; None for any other text."""
     if not text.rstrip(" \t\r\n").endswith("]"):
         return None
@@ -320,10 +320,10 @@ def json_array(text: str) -> list[Any] | None:
     if type(quick) is list and _is_usable(quick, allows_floats=False):
         return quick
     try:
-        found = json.loads(text, strict=False, parse_float=_number, parse_constant=_refuse)
+        parsed = json.loads(text, strict=False, parse_float=_parse_number, parse_constant=_reject_constant)
     except (ValueError, RecursionError):
         return None
-    return found if isinstance(found, list) and _is_usable(found, allows_floats=True) else None
+    return parsed if isinstance(parsed, list) and _is_usable(parsed, allows_floats=True) else None
 
 
 def _is_usable(values: list[Any], *, allows_floats: bool) -> bool:
@@ -342,13 +342,13 @@ def _is_usable(values: list[Any], *, allows_floats: bool) -> bool:
     return False
 
 
-def _number(digits: str) -> int | float:
+def _parse_number(digits: str) -> int | float:
     """Return whole numbers as `int`, also those written with a fraction."""
     number = float(digits)
     return int(number) if number.is_integer() and abs(number) < _MAX_WHOLE else number
 
 
-def _refuse(word: str) -> Any:
+def _reject_constant(word: str) -> Any:
     raise ValueError(word)
 
 
@@ -365,10 +365,10 @@ class FieldPath(NamedTuple):
 
 def field_path(raw: bytes) -> FieldPath:
     """Return the split name of a dynamic field; short names are cached."""
-    return _known_path(raw) if len(raw) <= MAX_CACHED_BYTES else _path(text_of(raw))
+    return _cached_field_path(raw) if len(raw) <= MAX_CACHED_BYTES else _split_field_name(text_of(raw))
 
 
-def _path(name: str) -> FieldPath:
+def _split_field_name(name: str) -> FieldPath:
     low = name.lower() if name.isascii() else "".join(c.lower() if c.isascii() else c for c in name)
     *parts, last = name.split(".")
     leading, end = [], -1
@@ -379,9 +379,9 @@ def _path(name: str) -> FieldPath:
 
 
 @lru_cache(maxsize=16_384)
-def _known_path(raw: bytes) -> FieldPath:
+def _cached_field_path(raw: bytes) -> FieldPath:
     """Return the cached path; the fields of a decoder have the same few names in all events."""
-    return _path(text_of(raw))
+    return _split_field_name(text_of(raw))
 
 
 class NestedFields:
@@ -396,7 +396,7 @@ class NestedFields:
 
     def add(self, name: str, value: Any) -> None:
         """Add `value` under `name`."""
-        self.put(_path(name), value)
+        self.put(_split_field_name(name), value)
 
     def put(self, path: FieldPath, value: Any) -> None:
         """Add `value` under a split name."""

@@ -23,7 +23,7 @@ from collections.abc import Mapping
 from datetime import datetime, tzinfo
 from typing import Any, Final
 
-from garrison.alerts.json_text import PRINTABLE_ASCII, encode_json, table_keeping
+from garrison.alerts.json_text import PRINTABLE_ASCII, encode_json, make_translate_table
 from garrison.alerts.labels import Labels
 from garrison.alerts.rotation import MONTHS
 from garrison.analysis.event import Event, Verdict
@@ -42,7 +42,7 @@ _ADDRESS_LINES: Final[tuple[tuple[str, bytes], ...]] = (
     ("dstport", b"Dst Port: "),
     ("dstuser", b"User: "),
 )
-_KEEPS_LINE: Final = table_keeping(PRINTABLE_ASCII + b"\t")
+_KEEPS_LINE: Final = make_translate_table(PRINTABLE_ASCII + b"\t")
 _PLAIN_LINES: Final = PRINTABLE_ASCII + b"\n\r\t"
 _KEPT_IN_LINE: Final = FOREIGN_BYTES | {"\t"}
 _KEPT_IN_LINES: Final = FOREIGN_BYTES | set("\n\r\t")
@@ -62,7 +62,7 @@ def alert_json(alert: Mapping[str, Any]) -> bytes:
     return encode_json(alert) + LINE_END
 
 
-def stamp(at: float, zone: tzinfo | None = None) -> bytes:
+def format_timestamp(at: float, zone: tzinfo | None = None) -> bytes:
     """Return `2026 Nov 25 03:22:55` in `zone`, or in the system's time zone."""
     local = datetime.fromtimestamp(at, zone)
     return f"{local.year:04d} {MONTHS[local.month - 1]} {local:%d %H:%M:%S}".encode()
@@ -70,35 +70,35 @@ def stamp(at: float, zone: tzinfo | None = None) -> bytes:
 
 def location_with_host(event: Event) -> bytes:
     """Return the location for the text files: `(web01) 10.0.0.5->/var/log/x`, or `gate->/var/log/x`."""
-    return _line(
+    return _escape_line(
         event.location if event.location.startswith(b"(") else event.hostname + b"->" + event.location
     )
 
 
-def _line(text: bytes) -> bytes:
+def _escape_line(text: bytes) -> bytes:
     """Return untrusted text on one line."""
-    return text if text.translate(_KEEPS_LINE) == text else _printable(text, _KEPT_IN_LINE)
+    return text if text.translate(_KEEPS_LINE) == text else _to_printable(text, _KEPT_IN_LINE)
 
 
-def _lines(text: bytes, *, is_own: bool = False) -> bytes:
+def _escape_lines(text: bytes, *, is_own: bool = False) -> bytes:
     """Return untrusted text of several lines; `is_own` if the analysis wrote the lines."""
     if text.translate(_KEEPS_LINE) == text:
         return text
     if not text.translate(None, _PLAIN_LINES).decode("utf-8", "ignore").isprintable():
-        text = _printable(text, _KEPT_IN_LINES)
+        text = _to_printable(text, _KEPT_IN_LINES)
     if ord("\r") in text:
         text = _LONE_RETURN.sub(rb"\\x0d", text)
     return text if is_own else _LIKE_NEXT_LINE.sub(b"\n\t", text)
 
 
-def _printable(text: bytes, keeps: frozenset[str]) -> bytes:
+def _to_printable(text: bytes, keeps: frozenset[str]) -> bytes:
     shown = printable(text.decode("utf-8", "surrogateescape"), None, keeps=keeps)
     return shown.encode("utf-8", "surrogateescape")
 
 
 def _log_lines(text: bytes, *, is_own: bool = False) -> bytes:
     """Return the lines of a log, which starts a line of the record."""
-    shown = _lines(text, is_own=is_own)
+    shown = _escape_lines(text, is_own=is_own)
     return b"\t" + shown if _LIKE_FIRST_LINE.match(shown) else shown
 
 
@@ -112,25 +112,25 @@ def alert_text(verdict: Verdict, alert_id: str, when: bytes, labels: Labels = ()
         b"%s %s" % (when, location_with_host(event)),
     ]
     for label, shown in labels:
-        lines.append(_line(f"{label}: {shown}".encode("utf-8", "surrogateescape")))
+        lines.append(_escape_line(f"{label}: {shown}".encode("utf-8", "surrogateescape")))
     numbers = f"{rule.id} (level {rule.level})".encode()
-    lines.append(b"Rule: %s -> '%s'" % (numbers, _line(verdict.description)))
+    lines.append(b"Rule: %s -> '%s'" % (numbers, _escape_line(verdict.description)))
     if static := event.static:
         for key, head in _ADDRESS_LINES:
             if key in static:
-                lines.append(head + _line(static[key]))
+                lines.append(head + _escape_line(static[key]))
     lines.append(_log_lines(event.full_log, is_own=event.extra is not None))
     if event.extra is None:
         for name, value in event.dynamic:
             if value:
                 line = b"%s: %s" % (name, value)
                 is_plain = line.translate(_KEEPS_LINE) == line
-                lines.append(line if is_plain else b"%s: %s" % (_line(name), _lines(value)))
+                lines.append(line if is_plain else b"%s: %s" % (_escape_line(name), _escape_lines(value)))
     else:
         lines += _integrity_lines(event.extra)
     for match in rule.matches:
         text = f"sigma.{match.id}: level {match.level}: {match.title}"
-        lines.append(_line((f"{text} ({match.author})" if match.author else text).encode()))
+        lines.append(_escape_line((f"{text} ({match.author})" if match.author else text).encode()))
     for log in verdict.previous:
         lines.append(_log_lines(log))
     lines.append(LINE_END)
@@ -142,7 +142,7 @@ def archive_text(event: Event, when: bytes) -> bytes:
     return b"%s %s %s\n" % (
         when,
         location_with_host(event),
-        _lines(event.full_log, is_own=event.extra is not None),
+        _escape_lines(event.full_log, is_own=event.extra is not None),
     )
 
 
@@ -158,7 +158,7 @@ def firewall_text(event: Event, when: bytes) -> bytes | None:
     values = [event.static.get(name) for name in _FIREWALL_FIELDS]
     if not all(values):
         return None
-    action, protocol, srcip, srcport, dstip, dstport = (_line(value or b"") for value in values)
+    action, protocol, srcip, srcport, dstip, dstport = (_escape_line(value or b"") for value in values)
     return b"%s %s %s %s %s:%s->%s:%s\n" % (
         when,
         location_with_host(event),
@@ -195,15 +195,15 @@ def custom_text(layout: bytes, verdict: Verdict, alert_id: str) -> bytes:
         b"TIMESTAMP": seconds.encode(),
         b"FTELL": offset.encode(),
         b"RULEALERT": b"mail " if verdict.is_mailed else b"",
-        b"HOSTNAME": _line(event.hostname) or b"None",
-        b"LOCATION": _line(event.location) or b"None",
+        b"HOSTNAME": _escape_line(event.hostname) or b"None",
+        b"LOCATION": _escape_line(event.location) or b"None",
         b"RULEID": b"%d" % rule.id,
         b"RULELEVEL": b"%d" % rule.level,
-        b"RULECOMMENT": _line(verdict.description),
+        b"RULECOMMENT": _escape_line(verdict.description),
         b"RULEGROUP": rule.groups,
-        b"SRCIP": _line(event.static.get("srcip") or b"None"),
-        b"DSTUSER": _line(event.static.get("dstuser") or b"None"),
-        b"FULLLOG": _line(event.full_log.replace(b"\r", b"\\r").replace(b"\n", b"\\n")),
+        b"SRCIP": _escape_line(event.static.get("srcip") or b"None"),
+        b"DSTUSER": _escape_line(event.static.get("dstuser") or b"None"),
+        b"FULLLOG": _escape_line(event.full_log.replace(b"\r", b"\\r").replace(b"\n", b"\\n")),
     }
     return _TOKEN.sub(lambda found: values[found[1]][:MAX_TOKEN_BYTES], layout) + LINE_END
 
@@ -237,42 +237,44 @@ _AUDIT_LINES: Final = (
 def _integrity_lines(extra: Mapping[str, Any]) -> list[bytes]:
     """Return the lines after the log of a file integrity event; `extra` is the object `syscheck` of its alert."""
     lines = ["Attributes:"]
-    lines += _named(extra, (("size_after", "Size"),))
-    lines += _named(extra, _ATTRIBUTE_LINES)
+    lines += _format_attribute_lines(extra, (("size_after", "Size"),))
+    lines += _format_attribute_lines(extra, _ATTRIBUTE_LINES)
     for who, number, title in (("uname_after", "uid_after", "User"), ("gname_after", "gid_after", "Group")):
         if extra.get(who):
-            lines.append(_one_line(f" - {title}: {extra[who]} ({extra.get(number, '')})"))
-    lines += _named(extra, _DIGEST_LINES)
+            lines.append(_escape_text_line(f" - {title}: {extra[who]} ({extra.get(number, '')})"))
+    lines += _format_attribute_lines(extra, _DIGEST_LINES)
     audit = extra.get("audit") or {}
     for part, key, title in _AUDIT_LINES:
         if value := (audit.get(part) or {}).get(key):
-            lines.append(_one_line(f" - (Audit) {title}: {value}"))
+            lines.append(_escape_text_line(f" - (Audit) {title}: {value}"))
     if extra.get("diff"):
-        diff = _lines(str(extra["diff"]).encode("utf-8", "surrogateescape"))
+        diff = _escape_lines(str(extra["diff"]).encode("utf-8", "surrogateescape"))
         lines += ["", "What changed:", diff.decode("utf-8", "surrogateescape")]
     if extra.get("tags"):
-        lines += ["", "Tags:", *(_one_line(f" - {tag}") for tag in extra["tags"])]
+        lines += ["", "Tags:", *(_escape_text_line(f" - {tag}") for tag in extra["tags"])]
     return [line.encode("utf-8", "surrogateescape") for line in lines]
 
 
-def _one_line(text: str) -> str:
+def _escape_text_line(text: str) -> str:
     return printable(text, None, keeps=FOREIGN_BYTES)
 
 
-def _named(extra: Mapping[str, Any], titles: tuple[tuple[str, str], ...]) -> list[str]:
+def _format_attribute_lines(extra: Mapping[str, Any], titles: tuple[tuple[str, str], ...]) -> list[str]:
     return [
-        _one_line(f" - {title}: {_attribute(key, extra[key])}") for key, title in titles if extra.get(key)
+        _escape_text_line(f" - {title}: {_format_attribute(key, extra[key])}")
+        for key, title in titles
+        if extra.get(key)
     ]
 
 
-def _attribute(key: str, value: Any) -> str:
+def _format_attribute(key: str, value: Any) -> str:
     if key == "mtime_after":
         return datetime.fromisoformat(str(value)).ctime()
     if key == "win_perm_after":
-        return ", ".join(_windows_rights(entry) for entry in value)
+        return ", ".join(_format_windows_rights(entry) for entry in value)
     return ", ".join(map(str, value)) if isinstance(value, list) else str(value)
 
 
-def _windows_rights(entry: Mapping[str, Any]) -> str:
+def _format_windows_rights(entry: Mapping[str, Any]) -> str:
     kinds = [kind for kind in ("allowed", "denied") if entry.get(kind)]
     return ", ".join(f"{entry.get('name', '')} ({kind}): {'|'.join(entry[kind])}" for kind in kinds)

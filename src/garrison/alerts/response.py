@@ -64,7 +64,7 @@ class Responses:
 
     def __init__(self, config: RespondingConfig, node: str) -> None:
         self._node = node
-        self._bindings = [(each, _group_test(each)) for each in config.responses]
+        self._bindings = [(response, _compile_group_test(response)) for response in config.responses]
         self._white_list = WhiteList(config.white_list)
         self._of_rule: dict[RuleInfo, tuple[ResponseConfig, ...]] = {}
 
@@ -73,14 +73,16 @@ class Responses:
         rule_info = verdict.rule
         if rule_info is None or not verdict.is_recorded or not self._bindings:
             return ()
-        found = self._of_rule.get(rule_info)
-        if found is None:
+        responses = self._of_rule.get(rule_info)
+        if responses is None:
             if len(self._of_rule) >= MAX_CACHED:  # rules of earlier rulesets
                 self._of_rule.clear()
-            found = self._of_rule[rule_info] = tuple(
-                each for each, group_test in self._bindings if triggers(rule_info, each, group_test)
+            responses = self._of_rule[rule_info] = tuple(
+                response
+                for response, group_test in self._bindings
+                if is_triggered_by(rule_info, response, group_test)
             )
-        return found
+        return responses
 
     def orders(
         self, verdict: Verdict, ordered: Sequence[ResponseConfig], alert: bytes
@@ -92,23 +94,23 @@ class Responses:
             return []
         if address and not _is_address(address):
             raise ResponseRefused("its address is not valid")
-        text, subject = alert.rstrip(b"\n"), _subject(verdict, alert)
+        text, subject = alert.rstrip(b"\n"), _build_subject(verdict, alert)
         if not _USER.fullmatch(subject.user):
             if not address:
                 raise ResponseRefused("its user name is not valid")
             text, subject = _without_user(text), replace(subject, user=b"")
-        text = _bounded(text)
-        found = []
+        text = _shorten_alert(text)
+        commands = []
         for response in ordered:
             payload = encode_order(self._node, response.name, response.extra_args, text)
             if len(payload) > MAX_ORDER_BYTES:
                 raise ResponseRefused("its alert is too long for an agent")
             old = encode_old_order(response.name, response.extra_args, subject)
-            found += [
+            commands += [
                 ResponseOrder(target=target, name=response.name, payload=payload, old=old)
-                for target in _targets(response, event)
+                for target in _find_targets(response, event)
             ]
-        return found
+        return commands
 
 
 def _is_address(text: bytes) -> bool:
@@ -119,33 +121,33 @@ def _is_address(text: bytes) -> bool:
 
 
 def _without_user(alert: bytes) -> bytes:
-    value = _read(alert)
+    value = _decode_alert(alert)
     value["data"].pop("dstuser", None)
-    return _written(value)
+    return _encode_alert(value)
 
 
-def _read(alert: bytes) -> Any:
+def _decode_alert(alert: bytes) -> Any:
     try:
         return json.loads(alert.decode("utf-8", "replace"))
     except RecursionError as error:
         raise ResponseRefused("its alert has too many levels for an agent") from error
 
 
-def _written(alert: Any) -> bytes:
+def _encode_alert(alert: Any) -> bytes:
     return json.dumps(alert, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace")
 
 
-def _group_test(response: ResponseConfig) -> Callable[[bytes], bool] | None:
+def _compile_group_test(response: ResponseConfig) -> Callable[[bytes], bool] | None:
     return RegexPattern(response.rules_group.encode()).test if response.rules_group else None
 
 
-def triggers(
+def is_triggered_by(
     rule_info: RuleInfo, response: ResponseConfig, group_test: Callable[[bytes], bool] | None
 ) -> bool:
     """Return True when the response belongs to the rule; `group_test` is the response's test of groups, if any."""
     if rule_info.level == 0 or not rule_info.allows_response:
         return False
-    if rule_info.id in response.rules_id or any(each.id in response.rules_id for each in rule_info.matches):
+    if rule_info.id in response.rules_id or any(match.id in response.rules_id for match in rule_info.matches):
         return True
     if response.level and group_test is not None:
         return rule_info.level >= response.level and group_test(rule_info.groups)
@@ -154,7 +156,7 @@ def triggers(
     return group_test is not None and group_test(rule_info.groups)
 
 
-def _targets(response: ResponseConfig, event: Event) -> list[str]:
+def _find_targets(response: ResponseConfig, event: Event) -> list[str]:
     """Return the targets of the order, without duplicates."""
     if response.on_manager:
         return [MANAGER]
@@ -166,17 +168,17 @@ def _targets(response: ResponseConfig, event: Event) -> list[str]:
     return list(dict.fromkeys(targets))
 
 
-def _bounded(alert: bytes) -> bytes:
+def _shorten_alert(alert: bytes) -> bytes:
     """Return the alert; if it is too long for an order, without its logs, because responses need only its fields."""
     if len(alert) <= MAX_ORDER_BYTES // 2:
         return alert
-    value = _read(alert)
+    value = _decode_alert(alert)
     for name in _LONG_TEXTS:
         value.pop(name, None)
-    return _written(value)
+    return _encode_alert(value)
 
 
-def _subject(verdict: Verdict, alert: bytes) -> ResponseSubject:
+def _build_subject(verdict: Verdict, alert: bytes) -> ResponseSubject:
     event, rule_info = verdict.event, verdict.rule
     number = re.search(rb'"id":"([0-9]+\.[0-9]+)"', alert)
     return ResponseSubject(

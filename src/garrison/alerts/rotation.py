@@ -87,7 +87,7 @@ class Rotation:
     min_interval_s: float = MIN_INTERVAL_S
 
 
-def successor(
+def choose_next_file(
     current: DayFile, *, today: date, open_for_s: float, size_bytes: int, rotation: Rotation
 ) -> DayFile | None:
     """Return the file for the next record; None if it is `current`."""
@@ -100,16 +100,18 @@ def successor(
     return current.next_part() if is_full or is_old else None
 
 
-def resume(stream: OutputStream, day: date, sizes: Mapping[str, int], rotation: Rotation) -> DayFile:
+def choose_resume_file(
+    stream: OutputStream, day: date, sizes: Mapping[str, int], rotation: Rotation
+) -> DayFile:
     """Return the file to continue after a restart; `sizes` has the size of each file in the day's folder.
 
     This is the last file, or a new one if the last is too large or already compressed.
     """
     parts: dict[int, int] = {}
     for name, size in sizes.items():
-        if (found := decode_name(stream, name)) is not None and found.day == day.day:
-            is_closed = found.is_compressed or 0 < rotation.max_bytes <= size
-            parts[found.part] = max(parts.get(found.part, 0), found.part + is_closed)
+        if (parsed_name := decode_name(stream, name)) is not None and parsed_name.day == day.day:
+            is_closed = parsed_name.is_compressed or 0 < rotation.max_bytes <= size
+            parts[parsed_name.part] = max(parts.get(parsed_name.part, 0), parsed_name.part + is_closed)
     last = parts[max(parts)] if parts else 0
     return DayFile(stream=stream, day=day, part=last)
 
@@ -127,14 +129,14 @@ class FoundName:
 def decode_name(stream: OutputStream, name: str) -> FoundName | None:
     """Return the parts of `name`; None if it is not a file of `stream`."""
     pattern = rf"{re.escape(stream.stem)}-(\d\d)(?:-(\d{{3,6}}))?{re.escape(stream.suffix)}(\.gz|\.sum)?"
-    found = re.fullmatch(pattern, name, re.ASCII)
-    if found is None or (found[3] == SIGNED and found[2]):
+    match = re.fullmatch(pattern, name, re.ASCII)
+    if match is None or (match[3] == SIGNED and match[2]):
         return None
     return FoundName(
-        day=int(found[1]),
-        part=int(found[2] or 0),
-        is_compressed=found[3] == COMPRESSED,
-        is_sum=found[3] == SIGNED,
+        day=int(match[1]),
+        part=int(match[2] or 0),
+        is_compressed=match[3] == COMPRESSED,
+        is_sum=match[3] == SIGNED,
     )
 
 
@@ -162,7 +164,7 @@ def sum_path(stream: OutputStream, day: date) -> str:
     return DayFile(stream=stream, day=day).path + SIGNED
 
 
-def day_ends(
+def find_unfinished_days(
     stream: OutputStream,
     months: Mapping[tuple[int, int], Iterable[str]],
     today: date,
@@ -179,16 +181,16 @@ def day_ends(
     signed: set[date] = set()
     for (year, month), names in months.items():
         for name in names:
-            if (found := decode_name(stream, name)) is None:
+            if (parsed_name := decode_name(stream, name)) is None:
                 continue
             try:
-                day = date(year, month, found.day)
+                day = date(year, month, parsed_name.day)
             except ValueError:
                 continue
-            if found.is_sum:
+            if parsed_name.is_sum:
                 signed.add(day)
-            elif not found.is_compressed:
-                plain.setdefault(day, []).append(found.part)
+            elif not parsed_name.is_compressed:
+                plain.setdefault(day, []).append(parsed_name.part)
     yesterday = today - timedelta(days=1)
     days = {day for day in plain if day < today and (compress or (sign and day not in signed))}
     if sign and yesterday not in signed:
@@ -217,7 +219,7 @@ class FileDigests:
 ABSENT = FileDigests()
 
 
-def sum_text(end: DayEnd, current: FileDigests, chained: FileDigests) -> str:
+def format_sum_file(end: DayEnd, current: FileDigests, chained: FileDigests) -> str:
     """Return the content of a `.sum` file: the digests of the day's files, and of the previous `.sum` file."""
     own = "logs/" + DayFile(stream=end.stream, day=end.day).path.removesuffix(end.stream.suffix)
     return (

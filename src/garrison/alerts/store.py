@@ -21,7 +21,7 @@ from datetime import date
 from pathlib import Path
 from typing import Protocol
 
-from garrison.alerts.rotation import DayFile, OutputStream, Rotation, resume, successor
+from garrison.alerts.rotation import DayFile, OutputStream, Rotation, choose_next_file, choose_resume_file
 from garrison.alerts.unwritten_store import UnwrittenBytes
 from garrison.core.errors import StoreError
 
@@ -101,8 +101,8 @@ class StreamStore:
 
     def restore(self, records: Iterable[UnwrittenBytes]) -> None:
         """Add the unwritten records of the last run, before the first `rotate`; they are written first."""
-        for each in records:
-            left = each.left(_size(self._logs / each.file.path))
+        for record in records:
+            left = record.left(_file_size(self._logs / record.file.path))
             if left.data:
                 self._waiting.append(_Batch(left.file, left.offset, [left.data]))
                 self._accepted_bytes += len(left.data)
@@ -119,14 +119,14 @@ class StreamStore:
 
     def pending_records(self) -> int:
         """Return the number of records that are not completely written."""
-        return sum(each.data.count(self._record_end) for each in self.unwritten())
+        return sum(chunk.data.count(self._record_end) for chunk in self.unwritten())
 
     def rotate(self, today: date, now_s: float) -> None:
         """Choose the right file for the next record. `now_s` is monotonic."""
         if self._file is None:
             self._begin(today, now_s)
             return
-        following = successor(
+        following = choose_next_file(
             self._file,
             today=today,
             open_for_s=now_s - self._since_s,
@@ -142,8 +142,8 @@ class StreamStore:
     def _begin(self, today: date, now_s: float) -> None:
         """Start the first file of a day, or continue the last one after a restart."""
         folder = self._logs / DayFile(stream=self.stream, day=today).folder
-        file = resume(self.stream, today, _sizes(folder), self._rotation)
-        offset = _whole_size(self._logs / file.path, self._record_end)
+        file = choose_resume_file(self.stream, today, _file_sizes(folder), self._rotation)
+        offset = _size_with_record_end(self._logs / file.path, self._record_end)
         # Records of the last run may belong to this file, or to a later one of the day.
         for batch in self._waiting:
             if batch.file.day == today and batch.file.part >= file.part:
@@ -174,7 +174,7 @@ class StreamStore:
         try:
             while self._writing:
                 batch = self._writing[0]
-                self._switch(batch.file, batch.offset)
+                self._switch_file(batch.file, batch.offset)
                 while batch.records:
                     self._write(batch)
                 self._writing.popleft()
@@ -185,7 +185,7 @@ class StreamStore:
             path = self._logs / (self._writing[0].file.path if self._writing else self.stream.link_path)
             raise StoreError(str(path), error.strerror or str(error)) from error
 
-    def _switch(self, file: DayFile, offset: int) -> None:
+    def _switch_file(self, file: DayFile, offset: int) -> None:
         """Open `file`, end a partial record unless it is continued here, and update the link."""
         if self._descriptor >= 0:
             if file == self._open_file and os.fstat(self._descriptor).st_nlink:
@@ -202,7 +202,7 @@ class StreamStore:
             missing = memoryview(b"" if goes_on else _missing_end(descriptor, size, self._record_end))
             while missing:
                 missing = missing[self._disk.write(descriptor, missing) :]
-            _link(path, self._logs / self.stream.link_path)
+            _replace_link(path, self._logs / self.stream.link_path)
         except OSError:
             os.close(descriptor)
             raise
@@ -223,7 +223,9 @@ class StreamStore:
         finally:
             self._is_dirty = True
             self._flushed_bytes += done - self._partial_bytes
-            whole_bytes, count = (done, count) if done == len(data) else _whole_records(records, done)
+            whole_bytes, count = (
+                (done, count) if done == len(data) else _count_complete_records(records, done)
+            )
             self._partial_bytes = done - whole_bytes
             with self._bookkeeping:
                 batch.offset += whole_bytes
@@ -282,7 +284,7 @@ def _count_for_write(records: list[bytes]) -> int:
     return len(records)
 
 
-def _whole_records(records: list[bytes], done: int) -> tuple[int, int]:
+def _count_complete_records(records: list[bytes], done: int) -> tuple[int, int]:
     """Return size and number of the records that are complete in the first `done` bytes."""
     size = 0
     for count, record in enumerate(records):
@@ -292,14 +294,14 @@ def _whole_records(records: list[bytes], done: int) -> tuple[int, int]:
     return size, len(records)
 
 
-def _size(path: Path) -> int:
+def _file_size(path: Path) -> int:
     try:
         return path.stat().st_size
     except OSError:
         return 0  # missing, or the flush will report the error
 
 
-def _sizes(folder: Path) -> dict[str, int]:
+def _file_sizes(folder: Path) -> dict[str, int]:
     try:
         with os.scandir(folder) as entries:
             return {entry.name: entry.stat(follow_symlinks=False).st_size for entry in entries}
@@ -307,7 +309,7 @@ def _sizes(folder: Path) -> dict[str, int]:
         return {}  # missing, or the flush will report the error
 
 
-def _whole_size(path: Path, record_end: bytes) -> int:
+def _size_with_record_end(path: Path, record_end: bytes) -> int:
     """Return the size of the file after a partial record at its end is ended."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
@@ -343,7 +345,7 @@ def _make_folders(logs: Path, folder: Path) -> None:
         step.chmod(FOLDER_MODE)
 
 
-def _link(path: Path, link: Path) -> None:
+def _replace_link(path: Path, link: Path) -> None:
     """Replace `link` with a link to the file at `path`, without a moment in which it does not exist."""
     if link.exists() and not link.is_symlink() and link.samefile(path):
         return

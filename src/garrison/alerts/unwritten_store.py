@@ -78,20 +78,20 @@ class UnwrittenStore:
 
 def _encode(records: Iterable[UnwrittenBytes]) -> bytes:
     parts = []
-    for each in records:
+    for record in records:
         head = {
-            "output": each.file.stream.link_path,
-            "day": each.file.day.isoformat(),
-            "part": each.file.part,
-            "offset": each.offset,
-            "bytes": len(each.data),
+            "output": record.file.stream.link_path,
+            "day": record.file.day.isoformat(),
+            "part": record.file.part,
+            "offset": record.offset,
+            "bytes": len(record.data),
         }
-        parts += [json.dumps(head, separators=(",", ":")).encode(), b"\n", each.data]
+        parts += [json.dumps(head, separators=(",", ":")).encode(), b"\n", record.data]
     return b"".join(parts)
 
 
 def _decode(content: bytes) -> list[UnwrittenBytes]:
-    found, place = [], 0
+    records, place = [], 0
     while place < len(content):
         end = content.index(b"\n", place)
         head = json.loads(content[place:end])
@@ -101,5 +101,5 @@ def _decode(content: bytes) -> list[UnwrittenBytes]:
         file = DayFile(
             stream=STREAMS[head["output"]], day=date.fromisoformat(head["day"]), part=int(head["part"])
         )
-        found.append(UnwrittenBytes(file, int(head["offset"]), content[end + 1 : place]))
-    return found
+        records.append(UnwrittenBytes(file, int(head["offset"]), content[end + 1 : place]))
+    return records

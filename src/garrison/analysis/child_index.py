@@ -61,21 +61,21 @@ class FieldTable:
 
     def places(self, value: bytes) -> Places:
         """Return the children whose condition may hold for `value`, in no order."""
-        found = self._by_value.get(value.lower(), ()) if self._by_value else ()
+        positions = self._by_value.get(value.lower(), ()) if self._by_value else ()
         if not self._patterns:
-            return found
+            return positions
         known = self._known.get(value)
         if known is not None:
             self._hits += 1
-            return found + known if found else known
+            return positions + known if positions else known
         self._misses += 1
         if len(value) > MAX_REMEMBERED_BYTES or self._misses > max(self._hits, MIN_TRIALS):
-            return found + self._some
+            return positions + self._some
         known = tuple([place for place, pattern, negated in self._patterns if pattern.test(value) != negated])
         if len(self._known) >= MAX_REMEMBERED:
             self._known.clear()
         self._known[value] = known
-        return found + known
+        return positions + known
 
 
 class ChildIndex(Generic[Child]):
@@ -118,25 +118,25 @@ class ChildIndex(Generic[Child]):
         nodes = self._nodes
         if len(nodes) <= MAX_UNINDEXED:
             return nodes
-        found = self._always.copy()
+        positions = self._always.copy()
         if self._prefilter_ids:
             for prefilter_id in self._prefilter_ids & hits:
-                found += self._by_prefilter_id[prefilter_id]
+                positions += self._by_prefilter_id[prefilter_id]
         if event.static:
             static = event.static
             for name, table in self._static:
                 value = static.get(name)
                 if value is not None:
-                    found += table.places(value)
+                    positions += table.places(value)
         if event.by_name:
             by_name = event.by_name
             for lowered, table in self._dynamic:
                 value = by_name.get(lowered)
                 if value is not None:
-                    found += table.places(value)
+                    positions += table.places(value)
         for value_of, table in self._other:
             value = value_of(event)
             if value is not None:
-                found += table.places(value)
-        found.sort()
-        return [nodes[place] for place in found]
+                positions += table.places(value)
+        positions.sort()
+        return [nodes[place] for place in positions]

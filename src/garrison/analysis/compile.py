@@ -15,7 +15,7 @@ from garrison.analysis.rules import cdb
 from garrison.analysis.rules.index import index_tree
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.rules.tree import TreeBuilder
-from garrison.analysis.sigma.compile import missing_decoders, shared_ids
+from garrison.analysis.sigma.compile import warn_about_missing_decoders, warn_about_shared_ids
 from garrison.analysis.sigma.exceptions import SigmaExceptions
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile
@@ -52,8 +52,8 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     if any(not fault.is_warning for fault in faults):
         raise RuleError(faults)
     tree.link()
-    faults += shared_ids(sigma, {rule.info.id for rule in tree.rules})
-    faults += missing_decoders(sigma, names)
+    faults += warn_about_shared_ids(sigma, {rule.info.id for rule in tree.rules})
+    faults += warn_about_missing_decoders(sigma, names)
     fallback = None
     if order.is_apart:
         roots = tree.take_fallback(decoder_names(forests.site.roots()))
@@ -97,13 +97,13 @@ def _link_decoders(
     for file in _starter_first(source.decoders):
         decoders, report = parsed.decoders(file)
         if report.has_errors:
-            missing.update(found[1] for found in _ANY_DECODER.finditer(file.text))
+            missing.update(match[1] for match in _ANY_DECODER.finditer(file.text))
         for decoder in decoders:
             if decoder.node is not None:
                 forests.add(decoder, report, missing)
         faults += report.in_order
         if report.has_errors:
-            missing.update(found[1] for found in _ANY_DECODER.finditer(file.text))
+            missing.update(match[1] for match in _ANY_DECODER.finditer(file.text))
     return forests, missing
 
 
@@ -133,13 +133,15 @@ class _RuleOrder:
         root_ids = {root.id for root in self._site_roots}
         for rules, report in self._files:
             if is_starter(report.path):
-                tree.note_missing(self.moved_ids.get(rule_id, rule_id) for rule_id in report.broken)
-                yield from ((self._moved(rule), report) for rule in rules if rule.id not in root_ids)
+                tree.record_missing(self.moved_ids.get(rule_id, rule_id) for rule_id in report.broken)
+                yield from (
+                    (self._apply_moved_ids(rule), report) for rule in rules if rule.id not in root_ids
+                )
             else:
-                tree.note_missing(report.broken)
+                tree.record_missing(report.broken)
                 yield from ((rule, report) for rule in rules if rule not in self._site_roots)
 
-    def _moved(self, rule: RuleText) -> RuleText:
+    def _apply_moved_ids(self, rule: RuleText) -> RuleText:
         moved = self.moved_ids
         if not moved:
             return rule
@@ -231,7 +233,11 @@ def _build_prefilter(decoders: list[DecoderNode], rules: Iterable[Rule]) -> Pref
         if node.regex is not None:
             node.regex_prefilter_id = required_texts.add_selective(node.regex.required())
     for rule in rules:
-        looks = (each.pattern for each in rule.conditions if each.subject == "log" and not each.negated)
+        looks = (
+            condition.pattern
+            for condition in rule.conditions
+            if condition.subject == "log" and not condition.negated
+        )
         required = (pattern.required() for pattern in looks if pattern is not None)
         rule.prefilter_id = required_texts.add(max(required, key=_selectivity, default=frozenset()))
     return Prefilter(required_texts.text_sets)

@@ -66,7 +66,7 @@ class DiagnosticReport:
         )
 
 
-def shown(text: bytes | str) -> str:
+def printable_excerpt(text: bytes | str) -> str:
     """Return a piece of a ruleset file that is safe to print."""
     return printable(text, 80)
 
@@ -83,7 +83,7 @@ def language_of(
         return word
     report.warn(
         element.spot,
-        f"unknown type {shown(value)!r} of <{element.name}>",
+        f"unknown type {printable_excerpt(value)!r} of <{element.name}>",
         f"use one of {', '.join(allowed)}; {default} is assumed",
     )
     return default

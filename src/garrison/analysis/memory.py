@@ -72,9 +72,9 @@ class FirstSeenLines:
         """Return True the first time that the decoder's `fts` fields have these values together."""
         if node.first_seen is None or event.decoder is None:
             return False
-        line = _line(event, event.decoder.name, node.first_seen)
+        line = _first_seen_line(event, event.decoder.name, node.first_seen)
         if node.category == "ids" and not self.knows(line):
-            line = self._collapsed(line)
+            line = self._collapse_similar(line)
             if not self.knows(line):
                 self._recent.append(line)
         return self.add(line, event.sender(), event.at)
@@ -91,7 +91,7 @@ class FirstSeenLines:
         self._table.put((_LINES, line), True, sender, VALUE_BYTES + len(line), at, NEVER)
         return is_new
 
-    def _collapsed(self, line: bytes) -> bytes:
+    def _collapse_similar(self, line: bytes) -> bytes:
         """Return `line`, or only its beginning if three recent lines begin alike: their kind is then known."""
         beginning = line[: SIMILAR_BYTES + 1]
         if len(beginning) <= SIMILAR_BYTES:
@@ -111,7 +111,7 @@ class FirstSeenLines:
         return [(sender, key[1]) for sender, key in self._table.of_kind(FIRST_SEEN)]
 
 
-def _line(event: Event, decoder: bytes, first: FirstSeen) -> bytes:
+def _first_seen_line(event: Event, decoder: bytes, first: FirstSeen) -> bytes:
     static = event.static
 
     def listed(word: str, value: bytes | None) -> bytes:
@@ -143,7 +143,7 @@ class Differences:
     def restore(self, logs: Iterable[tuple[DifferenceKey, bytes]], at: float) -> None:
         """Add the logs of former runs, and collect changes from now on."""
         self._changes = {}
-        self._table.on_cut(DIFFERENCES, self._note_cut)
+        self._table.on_cut(DIFFERENCES, self._record_eviction)
         for (host, rule_id), log in logs:
             self._table.put((_LOGS, host, rule_id), log, STORED, _difference_size(host, log), at, NEVER)
 
@@ -161,7 +161,7 @@ class Differences:
         self._table.put(key, event.log, event.sender(), size, event.at, NEVER)
         return None if before == event.log else before
 
-    def _note_cut(self, key: Key) -> None:
+    def _record_eviction(self, key: Key) -> None:
         if self._changes is not None:
             self._changes[key[1], key[2]] = None
 

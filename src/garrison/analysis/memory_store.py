@@ -61,12 +61,12 @@ class MemoryStore:
                     yield sender, line
 
     def _read_differences(self) -> Iterator[tuple[DifferenceKey, bytes]]:
-        for folder in _folders(self._differences):
+        for folder in _list_subfolders(self._differences):
             host = _host_of(folder)
-            for place in _folders(folder):
+            for place in _list_subfolders(folder):
                 if host is None or not place.name.isascii() or not place.name.isdigit():
                     continue
-                log = _read(place / "last-entry", MAX_DIFFERENCE_BYTES)
+                log = _read_file(place / "last-entry", MAX_DIFFERENCE_BYTES)
                 if log is not None:
                     yield (host, int(place.name[:10])), log.removesuffix(b"\0")
 
@@ -145,23 +145,23 @@ def _folder_name(host: bytes) -> str:
 def _host_of(folder: Path) -> bytes | None:
     """Return the host that a folder belongs to; None for a foreign folder."""
     if folder.name.startswith("#"):
-        host = _read(folder / HOST_FILE, MAX_DIFFERENCE_BYTES)
+        host = _read_file(folder / HOST_FILE, MAX_DIFFERENCE_BYTES)
         return host if host is not None and _folder_name(host) == folder.name else None
     name = os.fsencode(folder.name)
     return name if _PLAIN.fullmatch(name) else None
 
 
-def _folders(folder: Path) -> list[Path]:
+def _list_subfolders(folder: Path) -> list[Path]:
     """Return the subfolders in order."""
     try:
         names = os.listdir(folder)
     except OSError:
         return []
-    found = (folder / name for name in sorted(names))
-    return [path for path in found if path.is_dir() and not path.is_symlink()]
+    paths = (folder / name for name in sorted(names))
+    return [path for path in paths if path.is_dir() and not path.is_symlink()]
 
 
-def _read(path: Path, max_bytes: int) -> bytes | None:
+def _read_file(path: Path, max_bytes: int) -> bytes | None:
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
         with os.fdopen(descriptor, "rb") as file:

@@ -107,7 +107,7 @@ class Entry:
         self.written_at = 0.0
         self.expires_at = 0.0
 
-    def cut_order(self, at: float) -> float:
+    def eviction_rank(self, at: float) -> float:
         """Return a number that is lowest for the entry that a full table drops first."""
         age = max(0.0, at - self.written_at) / max(1.0, self.expires_at - self.written_at)
         return -self.shelf.size * (age + MIN_AGE) / self.worth
@@ -166,14 +166,14 @@ class MemoryTable:
         `worth` stay longer then.
         """
         entry = self._entries.get(key)
-        if entry is not None and not self._passes_to(sender, entry.shelf.share):
+        if entry is not None and not self._should_change_owner(sender, entry.shelf.share):
             del entry.shelf.entries[entry]
         else:
             if entry is not None:
                 self._remove(entry)
-            entry = self._entries[key] = Entry(key, self._shelf(sender, key[0]))
+            entry = self._entries[key] = Entry(key, self._get_or_create_shelf(sender, key[0]))
         entry.shelf.entries[entry] = None
-        self._grow(entry.shelf, size + ENTRY_BYTES - entry.size)
+        self._adjust_size(entry.shelf, size + ENTRY_BYTES - entry.size)
         entry.value, entry.size, entry.worth = value, size + ENTRY_BYTES, worth
         entry.written_at, entry.expires_at = at, expires_at
         share = entry.shelf.share
@@ -208,13 +208,13 @@ class MemoryTable:
         """Return the recorded cuts, the latest last."""
         return list(self._cuts.values())
 
-    def _passes_to(self, sender: bytes, owner: Share) -> bool:
+    def _should_change_owner(self, sender: bytes, owner: Share) -> bool:
         if owner.sender == sender:
             return False
         share = self._shares.get(sender)
         return share is None or share.size < owner.size or owner.sender == STORED
 
-    def _shelf(self, sender: bytes, topic: Topic) -> Shelf:
+    def _get_or_create_shelf(self, sender: bytes, topic: Topic) -> Shelf:
         share = self._shares.get(sender)
         if share is None:
             share = self._shares[sender] = Share(sender)
@@ -223,10 +223,10 @@ class MemoryTable:
         shelf = share.shelves.get(topic)
         if shelf is None:
             shelf = share.shelves[topic] = Shelf(share, topic)
-            self._grow(shelf, SHELF_BYTES)
+            self._adjust_size(shelf, SHELF_BYTES)
         return shelf
 
-    def _grow(self, shelf: Shelf, size: int) -> None:
+    def _adjust_size(self, shelf: Shelf, size: int) -> None:
         shelf.size += size
         shelf.share.size += size
         self.size += size
@@ -235,11 +235,11 @@ class MemoryTable:
         shelf = entry.shelf
         del self._entries[entry.key]
         del shelf.entries[entry]
-        self._grow(shelf, -entry.size)
+        self._adjust_size(shelf, -entry.size)
         if not shelf.entries:
             share = shelf.share
             del share.shelves[shelf.topic]
-            self._grow(shelf, -SHELF_BYTES)
+            self._adjust_size(shelf, -SHELF_BYTES)
             if not share.shelves:
                 del self._shares[share.sender]
                 self.size -= SHARE_BYTES
@@ -249,13 +249,13 @@ class MemoryTable:
 
     def _sweep_next(self, at: float) -> None:
         if self._unswept:
-            if self._sweep(self._unswept[-1], at, MAX_SWEPT_BYTES):
+            if self._remove_expired(self._unswept[-1], at, MAX_SWEPT_BYTES):
                 self._unswept.pop()
         elif abs(at - self._swept_at) >= SWEEP_EVERY_S:
             self._swept_at = at
             self._unswept = list(self._shares.values())
 
-    def _sweep(self, share: Share, at: float, wanted_bytes: int) -> bool:
+    def _remove_expired(self, share: Share, at: float, wanted_bytes: int) -> bool:
         """Remove expired entries until `wanted_bytes` are free. Return True if they ran out before."""
         expired: list[Entry] = []
         for shelf in share.shelves.values():
@@ -274,36 +274,36 @@ class MemoryTable:
         target = self.max_bytes - self.max_bytes // CUT_FRACTION
         if abs(at - self._all_swept_at) >= SWEEP_EVERY_S:
             for share in list(self._shares.values()):
-                if not self._sweep(share, at, self.size - target):
+                if not self._remove_expired(share, at, self.size - target):
                     return
             self._all_swept_at = at
             if self.size <= self.max_bytes:
                 return
         shares = sorted(self._shares.values(), key=lambda share: -share.size)
-        level = _level([share.size for share in shares], self.size - target)
+        level = _find_size_cap([share.size for share in shares], self.size - target)
         crowd = [share for share in shares if not share.sender.isdigit()] if level < MIN_SHARE_BYTES else []
         if sum([share.size for share in crowd]) <= self.max_bytes // 2:
             self._cut_to_level(shares, level, target, at)
             return
-        level = _level([share.size for share in crowd], self.size - target)
+        level = _find_size_cap([share.size for share in crowd], self.size - target)
         self._cut_to_level(crowd, max(level, MIN_SHARE_BYTES), target, at)
         for share in sorted(crowd, key=lambda share: share.activity(at)):
             if self.size <= target:
                 break
-            self._cut_share(share, share.size - (self.size - target), at)
+            self._shrink_share(share, share.size - (self.size - target), at)
 
     def _cut_to_level(self, shares: list[Share], level: int, target: int, at: float) -> None:
         """Cut `shares`, the largest first, down to `level` until the table has at most `target` bytes."""
         for share in shares:
             if self.size <= target or share.size <= level:
                 break
-            self._sweep(share, at, share.size - level)
-            self._cut_share(share, level, at)
+            self._remove_expired(share, at, share.size - level)
+            self._shrink_share(share, level, at)
 
-    def _cut_share(self, share: Share, size: int, at: float) -> None:
+    def _shrink_share(self, share: Share, size: int, at: float) -> None:
         """Drop entries until the share has at most `size`. Each shelf offers its oldest entry."""
         queues = [list(shelf.entries)[::-1] for shelf in share.shelves.values()]
-        offers = [(queue[-1].cut_order(at), place) for place, queue in enumerate(queues)]
+        offers = [(queue[-1].eviction_rank(at), place) for place, queue in enumerate(queues)]
         heapq.heapify(offers)
         lost: dict[Topic, int] = {}
         while offers and share.size > size:
@@ -316,11 +316,11 @@ class MemoryTable:
             if topic[0] in self._on_cut:
                 self._on_cut[topic[0]](entry.key)
             if queues[place]:
-                heapq.heappush(offers, (queues[place][-1].cut_order(at), place))
+                heapq.heappush(offers, (queues[place][-1].eviction_rank(at), place))
         for (kind, subject, _), entries in lost.items():
-            self._note_cut(share.sender, kind, subject, entries, at)
+            self._record_eviction(share.sender, kind, subject, entries, at)
 
-    def _note_cut(self, sender: bytes, kind: str, subject: bytes, entries: int, at: float) -> None:
+    def _record_eviction(self, sender: bytes, kind: str, subject: bytes, entries: int, at: float) -> None:
         self.forgotten[kind] += entries
         earlier = self._cuts.pop((sender, kind, subject), None)
         entries += earlier.entries if earlier is not None else 0
@@ -331,7 +331,7 @@ class MemoryTable:
             del self._cuts[next(iter(self._cuts))]
 
 
-def _level(sizes: list[int], excess: int) -> int:
+def _find_size_cap(sizes: list[int], excess: int) -> int:
     """Return the highest level that frees `excess` when all `sizes` above it are cut to it. The largest size is first."""
     total = 0
     for place, size in enumerate(sizes):

@@ -35,24 +35,24 @@ class ParsedFiles:
 
     def decoders(self, file: SourceFile) -> tuple[list[DecoderText], DiagnosticReport]:
         """Return the decoders and the faults of a file."""
-        found = self._get("decoders", file)
-        if found is None:
+        cached = self._get("decoders", file)
+        if cached is None:
             report = DiagnosticReport(file.path)
-            found = self._keep("decoders", file, read_decoder_file(file.text, report), report)
-        texts: list[DecoderText] = found[0]
+            cached = self._put("decoders", file, read_decoder_file(file.text, report), report)
+        texts: list[DecoderText] = cached[0]
         copies = [
             replace(text, node=replace(text.node, children=[]) if text.node is not None else None)
             for text in texts
         ]
-        return copies, _copied(found[1])
+        return copies, _copy_report(cached[1])
 
     def rules(self, file: SourceFile) -> tuple[list[RuleText], DiagnosticReport]:
         """Return the rules and the faults of a file."""
-        found = self._get("rules", file)
-        if found is None:
+        cached = self._get("rules", file)
+        if cached is None:
             report = DiagnosticReport(file.path)
-            found = self._keep("rules", file, read_rule_file(file.text, report), report)
-        return found[0], _copied(found[1])
+            cached = self._put("rules", file, read_rule_file(file.text, report), report)
+        return cached[0], _copy_report(cached[1])
 
     def sigma(self, files: tuple[SourceFile, ...], thresholds: Thresholds, *, filters: bool) -> SigmaProgram:
         """Return the program of the Sigma sets. The last one is kept, so that a change of other files reuses it."""
@@ -63,12 +63,12 @@ class ParsedFiles:
         return program
 
     def _get(self, kind: str, file: SourceFile) -> tuple[Any, DiagnosticReport] | None:
-        found = self._kept.pop((kind, file), None)
-        if found is not None:
-            self._kept[kind, file] = found
-        return found
+        cached = self._kept.pop((kind, file), None)
+        if cached is not None:
+            self._kept[kind, file] = cached
+        return cached
 
-    def _keep(
+    def _put(
         self, kind: str, file: SourceFile, texts: Any, report: DiagnosticReport
     ) -> tuple[Any, DiagnosticReport]:
         made = texts, report
@@ -85,5 +85,5 @@ PARSED = ParsedFiles()
 """The cache of this process: validation and analysis share it."""
 
 
-def _copied(report: DiagnosticReport) -> DiagnosticReport:
+def _copy_report(report: DiagnosticReport) -> DiagnosticReport:
     return replace(report, faults=list(report.faults), broken=set(report.broken))

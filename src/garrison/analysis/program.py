@@ -180,10 +180,10 @@ class RuleNode:
 
 def rule_paths(roots: Iterable[RuleNode]) -> list[tuple[Rule, ...]]:
     """Return the path to each position of the tree, parents first. A path holds the rules from the root down."""
-    found: list[tuple[RuleNode, tuple[Rule, ...]]] = [(root, (root.rule,)) for root in roots]
-    for node, path in found:  # the list grows while it is read
-        found += [(child, (*path, child.rule)) for child in node.children]
-    return [path for _, path in found]
+    node_paths: list[tuple[RuleNode, tuple[Rule, ...]]] = [(root, (root.rule,)) for root in roots]
+    for node, path in node_paths:  # the list grows while it is read
+        node_paths += [(child, (*path, child.rule)) for child in node.children]
+    return [path for _, path in node_paths]
 
 
 @dataclass(slots=True, kw_only=True)

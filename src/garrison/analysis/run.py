@@ -16,7 +16,7 @@ from typing import Final
 
 from garrison.analysis.decoders.cjson import replace_nuls
 from garrison.analysis.decoders.decode import Decoding
-from garrison.analysis.decoders.fields import add_note
+from garrison.analysis.decoders.fields import add_internal_field
 from garrison.analysis.decoders.header_forms import read_header
 from garrison.analysis.decoders.plugins import ENVELOPE
 from garrison.analysis.decoders.predecode import cut_header, program_key
@@ -132,9 +132,9 @@ class Analyzer:
             ) and not _has_correct_header(event, node):
                 node, hits = self._repair_header(event, node, hits, decoding)
         if event.replaced:
-            add_note(event, REPLACED, b"%d" % event.replaced)
+            add_internal_field(event, REPLACED, b"%d" % event.replaced)
         if event.lacks_fields:
-            add_note(event, DROPPED_FIELDS, b"true")
+            add_internal_field(event, DROPPED_FIELDS, b"true")
             self.state.lacking_fields += decoding is self._decoding
         if event.refusal is not None and decoding is self._decoding:
             self.state.modules.refuse(event, event.refusal)
@@ -151,20 +151,20 @@ class Analyzer:
         self._accumulate(decoded)
         fallback, node = self.program.fallback, decoded.node
         if fallback is not None and (fallback.is_apart or (node is not None and not node.is_starter)):
-            verdict = self._walk(fallback.first_roots, decoded)
+            verdict = self._walk_rules(fallback.first_roots, decoded)
             if verdict is None:
                 return self._fallback_verdict(fallback, decoded)
             if fallback.is_apart and verdict.is_recorded and event.location.endswith(_FINDINGS):
                 verdict.exploited = self._exploited_verdict(fallback, decoded, verdict.level)
             return verdict
-        return self._walk(self.program.roots, decoded) or Verdict(event=event)
+        return self._walk_rules(self.program.roots, decoded) or Verdict(event=event)
 
     def _accumulate(self, decoded: Decoded) -> None:
         event = decoded.event
         if decoded.node is not None and event.decoder is not None and event.decoder.accumulates:
             self.state.accumulator.accumulate(event)
 
-    def _walk(self, roots: list[RuleNode], decoded: Decoded) -> Verdict | None:
+    def _walk_rules(self, roots: list[RuleNode], decoded: Decoded) -> Verdict | None:
         """Return the verdict of the rules below `roots`; None if no rule matches."""
         event = decoded.event
         walk = self.begin_walk(event, decoded.node, decoded.hits)
@@ -172,7 +172,7 @@ class Analyzer:
             if root.rule.category == event.category:
                 answer = walk.check(root)
                 if answer is not None:
-                    return self._verdict(event, answer, walk)
+                    return self._build_verdict(event, answer, walk)
         return None
 
     def _fallback_verdict(self, fallback: Fallback, first: Decoded) -> Verdict:
@@ -186,14 +186,14 @@ class Analyzer:
             self._accumulate(own)
         else:
             own = first.copy()
-        verdict = self._walk(fallback.roots, own) or Verdict(event=own.event)
+        verdict = self._walk_rules(fallback.roots, own) or Verdict(event=own.event)
         is_taken = verdict.level > 0 or first.node is None or own.node is first.node
         return verdict if is_taken else Verdict(event=first.event)
 
     def _exploited_verdict(self, fallback: Fallback, first: Decoded, level: int) -> Verdict | None:
         """Return the starter ruleset's verdict on a finding in KEV, which stock rules ignore, if it exceeds `level`."""
         own = self._decode(first.arrival, self._fallback_decoding) if _IN_KEV in first.event.log else None
-        verdict = None if own is None else self._walk(fallback.roots, own)
+        verdict = None if own is None else self._walk_rules(fallback.roots, own)
         if verdict is None or verdict.level <= level:
             return None
         verdict.is_added = True
@@ -216,7 +216,7 @@ class Analyzer:
             if value is not None:
                 event.static[name] = value
         self._fired[rule.number] += 1
-        return self._verdict(event, rule, walk)
+        return self._build_verdict(event, rule, walk)
 
     def _rule_of(self, number: int) -> Rule | None:
         if self._rules_by_id is None:
@@ -299,7 +299,7 @@ class Analyzer:
         event.replaced = replaced
         return event
 
-    def _verdict(self, event: Event, rule: Rule, walk: RuleWalk) -> Verdict:
+    def _build_verdict(self, event: Event, rule: Rule, walk: RuleWalk) -> Verdict:
         """Return the verdict of an event that matched `rule`. During the rule's `ignore` time its parent answers
         instead.
         """
@@ -391,7 +391,7 @@ def decoding_order(arrivals: Sequence[Arrival]) -> list[int]:
     This is about a sixth faster than the order of arrival from a thousand agents. Decoders of logs keep no state, so
     the order is free. Events of modules stay in order, because modules do keep state.
     """
-    kinds = [b"" if each.queue in MODULES else program_key(each.message) for each in arrivals]
+    kinds = [b"" if arrival.queue in MODULES else program_key(arrival.message) for arrival in arrivals]
     return sorted(range(len(kinds)), key=kinds.__getitem__)
 
 
@@ -476,7 +476,7 @@ class RuleWalk:
         self._analyzer._fired[rule.number] += 1
         return rule
 
-    def _is_first(self) -> bool:
+    def _is_first_seen(self) -> bool:
         event = self._event
         if event.is_first_seen is not None:
             return event.is_first_seen
@@ -490,7 +490,7 @@ class RuleWalk:
                 return False
             self.previous_log = before
             self.previous = {0: b"Previous output:", 1: before}
-        if rule.asks_first_seen and not self._is_first():
+        if rule.asks_first_seen and not self._is_first_seen():
             return False
         for lookup in rule.lookups:
             if not lookup(event):

@@ -50,9 +50,9 @@ def with_files(source: Source, files: Mapping[str, bytes | None]) -> Source:
         return {path: content for path, content in {**present, **changed}.items() if content is not None}
 
     def ordered(kind: str, present: tuple[SourceFile, ...]) -> tuple[SourceFile, ...]:
-        found = texts(kind, {file.path: file.text for file in present})
-        paths = sorted(found, key=lambda path: path.rpartition("/")[2].encode("utf-8", "surrogateescape"))
-        return tuple(SourceFile(path=path, text=found[path]) for path in paths)
+        contents = texts(kind, {file.path: file.text for file in present})
+        paths = sorted(contents, key=lambda path: path.rpartition("/")[2].encode("utf-8", "surrogateescape"))
+        return tuple(SourceFile(path=path, text=contents[path]) for path in paths)
 
     return replace(
         source,

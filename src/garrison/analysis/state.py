@@ -66,7 +66,7 @@ def new_state(program: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
     return State(
         table=table,
         earlier=EarlierEvents(program, table),
-        throttles=_throttles(program, table),
+        throttles=_make_throttles(program, table),
         first_seen=first_seen,
         differences=Differences(table),
         accumulator=Accumulator(table),
@@ -76,9 +76,9 @@ def new_state(program: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
     )
 
 
-def transferred(state: State, old: Program, new: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
+def transfer_state(state: State, old: Program, new: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
     """Return the state for program `new`. It takes over the parts of `state`, which must not be used any more."""
-    successors = _successors(old.rules, new.rules)
+    successors = _map_old_to_new_rules(old.rules, new.rules)
     fired = [0] * len(new.rules)
     ignored: dict[int, int] = {}
     for number, rule in successors.items():
@@ -90,24 +90,24 @@ def transferred(state: State, old: Program, new: Program, memory_bytes: int = DE
     return replace(
         state,
         earlier=EarlierEvents(new, table),
-        throttles=_throttles(new, table),
+        throttles=_make_throttles(new, table),
         fired=fired,
         ignored_since=ignored,
     )
 
 
-def _throttles(program: Program, table: MemoryTable) -> Throttles:
+def _make_throttles(program: Program, table: MemoryTable) -> Throttles:
     return Throttles([rule.throttle for rule in program.rules if rule.throttle is not None], table)
 
 
-def _successors(old: Sequence[Rule], new: Sequence[Rule]) -> dict[int, Rule]:
+def _map_old_to_new_rules(old: Sequence[Rule], new: Sequence[Rule]) -> dict[int, Rule]:
     """Map the number of each old rule to the new rule with the same id and text; equal rules are paired in order."""
     waiting: dict[tuple[int, bytes], list[Rule]] = {}
     for rule in reversed(new):
         waiting.setdefault((rule.info.id, rule.definition), []).append(rule)
-    found: dict[int, Rule] = {}
+    new_rules: dict[int, Rule] = {}
     for rule in old:
         same = waiting.get((rule.info.id, rule.definition))
         if same:
-            found[rule.number] = same.pop()
-    return found
+            new_rules[rule.number] = same.pop()
+    return new_rules

@@ -153,7 +153,7 @@ class _TracedAttempt(DecodeAttempt):
         super().__init__(event, hits, follows_byte)
         self._trace = trace
 
-    def _note(self, node: DecoderNode, option: str, text: bytes, fits: bool) -> None:
+    def _record_attempt(self, node: DecoderNode, option: str, text: bytes, fits: bool) -> None:
         self._trace.decoders.append(DecoderTry(decoder=node, option=option, text=text, fits=fits))
 
     def enters(self, root: DecoderNode) -> bool:
@@ -161,18 +161,18 @@ class _TracedAttempt(DecodeAttempt):
         option, pattern = "prematch", root.prematch
         if pattern is None:
             option, pattern = "program_name", root.program_name
-        self._note(root, option, pattern.source if pattern is not None else b"", fits)
+        self._record_attempt(root, option, pattern.source if pattern is not None else b"", fits)
         return fits
 
     def child_end(self, child: DecoderNode, prematch: Pattern, after_root: int) -> int | None:
         end = super().child_end(child, prematch, after_root)
-        self._note(child, "prematch", prematch.source, end is not None)
+        self._record_attempt(child, "prematch", prematch.source, end is not None)
         return end
 
     def assign(self, node: DecoderNode, start: int) -> int | None:
         end = super().assign(node, start)
         assert node.regex is not None
-        self._note(node, "regex", node.regex.source, end is not None)
+        self._record_attempt(node, "regex", node.regex.source, end is not None)
         return end
 
 
@@ -191,7 +191,7 @@ class _TracedWalk(RuleWalk):
         rule = node.rule
         attempt = RuleTry(rule=rule, depth=self._depth + 1, has_children=bool(node.children))
         self._trace.rules.append(attempt)
-        attempt.refusal = self._plain_refusal(rule)
+        attempt.refusal = self._stateless_refusal(rule)
         if attempt.refusal is not None:
             return None
         if rule.search is not None:
@@ -206,11 +206,11 @@ class _TracedWalk(RuleWalk):
     def holds_in_memory(self, rule: Rule) -> bool:
         holds = super().holds_in_memory(rule)
         if holds:
-            attempt = next(each for each in reversed(self._trace.rules) if each.rule is rule)
+            attempt = next(tried for tried in reversed(self._trace.rules) if tried.rule is rule)
             attempt.refusal = None
         return holds
 
-    def _plain_refusal(self, rule: Rule) -> RuleRefusal | None:
+    def _stateless_refusal(self, rule: Rule) -> RuleRefusal | None:
         event = self._event
         if rule.decoded_as is not None and rule.decoded_as != self._name:
             return RuleRefusal(
@@ -219,7 +219,7 @@ class _TracedWalk(RuleWalk):
         for condition in rule.conditions:
             if not condition.test(event):
                 subject = condition.subject
-                value = None if subject is None else conditions.value_at(subject)(event)
+                value = None if subject is None else conditions.subject_getter(subject)(event)
                 return RuleRefusal(
                     option=condition.option,
                     text=condition.text,

@@ -135,10 +135,10 @@ class EarlierEvents:
             window = Window(WINDOW_BYTES + sum([VALUE_BYTES + len(value) for value in key[1:]]))
         events, values = window.events, _differing_values(plan.correlation, event)
         events.append((sighting, values))
-        window.size += _size(sighting, values)
+        window.size += _estimate_size(sighting, values)
         earliest = sighting.at - plan.timeframe_s
         while events[0][0].at < earliest or (not values and len(events) > plan.depth):
-            window.size -= _size(*events.pop(0))
+            window.size -= _estimate_size(*events.pop(0))
         if values and len(events) % (2 * plan.depth) == 0:
             _drop_unreachable(window, plan.depth)
         expires_at, worth = event.at + plan.timeframe_s + 1, worth_of_count(len(window.events), plan.depth)
@@ -150,7 +150,7 @@ class EarlierEvents:
         The newest counted event and this one are marked with `level`, so that the next count begins after them.
         A search that counts alone empties its window instead.
         """
-        counted = self._correlated(search, level, event)
+        counted = self._find_correlated(search, level, event)
         if len(counted) <= search.needed:
             previous.clear()
             return False
@@ -170,9 +170,11 @@ class EarlierEvents:
     def count_correlated(self, search: Search, level: int, event: Event) -> int:
         """Return how many earlier events `search` would count for `event`, at most the needed ones. Mark none."""
         own = self._last_sighting if event is self._last_event else None
-        return len([sighting for sighting in self._correlated(search, level, event) if sighting is not own])
+        return len(
+            [sighting for sighting in self._find_correlated(search, level, event) if sighting is not own]
+        )
 
-    def _correlated(self, search: Search, level: int, event: Event) -> list[Sighting]:
+    def _find_correlated(self, search: Search, level: int, event: Event) -> list[Sighting]:
         """Return the correlating events, newest first, up to one that a rule of this level has already counted."""
         counted: list[Sighting] = []
         key = self._plans[search].key(event)
@@ -183,7 +185,7 @@ class EarlierEvents:
         for sighting, values in reversed(window.events):
             if sighting.at < earliest:
                 break
-            if mine and not _differ(mine, values):
+            if mine and not _all_values_differ(mine, values):
                 continue
             if sighting.mark >= level and not search.counts_alone:
                 break
@@ -218,11 +220,11 @@ def _differing_values(correlation: Correlation, event: Event) -> Values:
     return tuple(values)
 
 
-def _differ(mine: Values, others: Values) -> bool:
+def _all_values_differ(mine: Values, others: Values) -> bool:
     return all(value is None or value != others[place] for place, value in enumerate(mine))
 
 
-def _size(sighting: Sighting, values: Values) -> int:
+def _estimate_size(sighting: Sighting, values: Values) -> int:
     """Estimate the memory of one event in a window. Each window counts the log, although they share it."""
     size = SIGHTING_BYTES + len(sighting.log)
     for value in values:
@@ -242,7 +244,7 @@ def _drop_unreachable(window: Window, depth: int) -> None:
     for sighting, values in reversed(window.events):
         skipped = sum([counts.most_besides(values[place]) for place, counts in enumerate(fields)])
         if equals.get(values, 0) >= depth or len(kept) - skipped >= depth:
-            window.size -= _size(sighting, values)
+            window.size -= _estimate_size(sighting, values)
             continue
         kept.append((sighting, values))
         equals[values] = equals.get(values, 0) + 1

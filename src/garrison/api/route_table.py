@@ -14,8 +14,8 @@ from garrison.api.hosts.stock_routes import stock_host_routes
 from garrison.api.hosts.views import host_routes
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
-from garrison.api.http.openapi import description
-from garrison.api.http.parameters import BodyMember, listing
+from garrison.api.http.openapi import build_openapi_document
+from garrison.api.http.parameters import BodyMember, list_parameters
 from garrison.api.http.routes import JSON, TEXT, Body, Call, Handler, Route, route
 from garrison.api.mitre.views import mitre_routes
 from garrison.api.nodes import node_views
@@ -28,36 +28,40 @@ from garrison.api.ruleset.routes import ruleset_routes
 from garrison.api.security import session_views
 from garrison.api.security.routes import security_routes
 from garrison.api.vulnerabilities.decision_views import decision_routes
-from garrison.api.vulnerabilities.former_views import former_routes
+from garrison.api.vulnerabilities.former_views import legacy_vulnerability_routes
 from garrison.api.vulnerabilities.views import finding_routes
 
 
 def all_routes() -> tuple[Route, ...]:
     """All operations."""
-    found: list[Route] = []
+    routes: list[Route] = []
 
     def every() -> Iterable[Route]:
-        return found
+        return routes
 
-    found += security_routes(every)
-    found += node_routes()
-    found += agent_routes()
-    found += upgrade_routes()
-    found += group_routes()
-    found += stock_host_routes()
-    found += mitre_routes()
-    found += ruleset_routes()
-    found += former_routes()
-    found += [ingest_route(), otlp_route()]
-    found += _own_routes(every)
-    return tuple(found)
+    routes += security_routes(every)
+    routes += node_routes()
+    routes += agent_routes()
+    routes += upgrade_routes()
+    routes += group_routes()
+    routes += stock_host_routes()
+    routes += mitre_routes()
+    routes += ruleset_routes()
+    routes += legacy_vulnerability_routes()
+    routes += [ingest_route(), otlp_route()]
+    routes += _build_extension_routes(every)
+    return tuple(routes)
 
 
-def _own_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
+def _build_extension_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
     """The operations that 4.x does not have."""
     return [
         route(
-            "GET /x/v1/openapi.json", "", "this description", _describer(all_routes), content_types=(JSON,)
+            "GET /x/v1/openapi.json",
+            "",
+            "this description",
+            _make_openapi_handler(all_routes),
+            content_types=(JSON,),
         ),
         *alert_routes(),
         *host_routes(),
@@ -68,7 +72,7 @@ def _own_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
             "agent:read",
             "agents whose connection broke off",
             lost_agents,
-            query=[AGENTS, *listing()],
+            query=[AGENTS, *list_parameters()],
         ),
         *cluster_routes(),
         *authoring_routes(),
@@ -78,12 +82,14 @@ def _own_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
     ]
 
 
-def _describer(all_routes: Callable[[], Iterable[Route]]) -> Handler:
+def _make_openapi_handler(all_routes: Callable[[], Iterable[Route]]) -> Handler:
     """An operation that returns the OpenAPI description of the routes."""
 
     async def describe(call: Call, api: Api) -> ApiReply:
-        found: dict[str, Any] = description(all_routes(), api.settings.get("compat.api_version"))
-        return envelope.answer(found, is_pretty=call["pretty"])
+        document: dict[str, Any] = build_openapi_document(
+            all_routes(), api.settings.get("compat.api_version")
+        )
+        return envelope.encode_response(document, is_pretty=call["pretty"])
 
     return describe
 
@@ -99,13 +105,17 @@ def _monitoring_routes() -> list[Route]:
         route("GET /metrics", read, "metrics for Prometheus", **metrics),
         route("GET /x/v1/metrics", read, "metrics for Prometheus", **metrics),
         route(
-            "GET /x/v1/health", read, "whether the node answers", node_views.liveness, is_open_locally=True
+            "GET /x/v1/health",
+            read,
+            "whether the node answers",
+            node_views.check_liveness,
+            is_open_locally=True,
         ),
         route(
             "GET /x/v1/ready",
             read,
             "whether the node takes agents",
-            node_views.readiness,
+            node_views.check_readiness,
             is_open_locally=True,
         ),
     ]
@@ -119,6 +129,6 @@ def _account_routes() -> list[Route]:
         )
     )
     return [
-        route("POST /x/v1/token", "", "a new token for a valid one", session_views.renew),
+        route("POST /x/v1/token", "", "a new token for a valid one", session_views.renew_token),
         route("PUT /x/v1/password", "", "change your password", session_views.change_password, body=password),
     ]

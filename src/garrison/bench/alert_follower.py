@@ -24,22 +24,22 @@ class AlertFollower:
 
     def begin(self) -> None:
         """Read the files until `end`."""
-        self._task_set.start(self._follow(), name="follow")
+        self._task_set.start(self._poll_forever(), name="follow")
 
     async def end(self) -> None:
         """Read the files a last time, and stop."""
         await self._task_set.end()
         self.poll()
 
-    async def _follow(self) -> None:
+    async def _poll_forever(self) -> None:
         while True:
             self.poll()
             await asyncio.sleep(POLL_INTERVAL_S)
 
     def poll(self) -> None:
         """Read new data from all files."""
-        for each in self._files:
-            while data := each.read():
+        for file in self._files:
+            while data := file.read():
                 self.reader.feed(data, time.monotonic())
 
 

@@ -70,17 +70,17 @@ class ConsoleReader:
         self._connection.close()
 
 
-def first_password(home: Path) -> str:
+def read_initial_password(home: Path) -> str:
     """Return the first administrator's password from the master's home; raises `Refused` if it is missing."""
     path = home / FIRST_PASSWORDS
     try:
         lines = path.read_text("utf-8").splitlines()
     except OSError as error:
         raise Refused(f"{path} cannot be read ({error.strerror}): give --login USER:PASSWORD") from error
-    found = next((line.partition(": ")[2] for line in lines if line.startswith(f"{USER}: ")), "")
-    if not found:
+    password = next((line.partition(": ")[2] for line in lines if line.startswith(f"{USER}: ")), "")
+    if not password:
         raise Refused(f"{path} has no password of {USER}: give --login USER:PASSWORD")
-    return found
+    return password
 
 
 AskPage = Callable[[str], Awaitable[PageAnswer]]
@@ -94,7 +94,7 @@ async def log_in(target: BenchmarkTarget, login: str | None) -> AskPage:
     if login is not None:
         user, _, password = login.partition(":")
     elif target.home is not None:
-        user, password = USER, first_password(target.home)
+        user, password = USER, read_initial_password(target.home)
     else:
         raise Refused("pages: a login is needed: give --login USER:PASSWORD, or the manager's --home")
     certificate = target.home / CERTIFICATE if target.home is not None else None

@@ -78,21 +78,21 @@ class PageAnswer:
     size_bytes: int
 
 
-def topic_in(name: str, text: str) -> str | None:
+def find_topic_entry(name: str, text: str) -> str | None:
     """Return the first entry of a topic that a page links to; None without one."""
-    found = TOPICS[name][1].search(text)
-    return unescape(found[1]) if found else None
+    match = TOPICS[name][1].search(text)
+    return unescape(match[1]) if match else None
 
 
-def paths(topics: Mapping[str, str], agents: int) -> list[str]:
+def list_page_paths(topics: Mapping[str, str], agents: int) -> list[str]:
     """Return the pages, without those whose topic has no entry. `agents` is the length of the agents' list."""
     known = {**topics, "last": str(max(0, agents - 1) // ROWS * ROWS)}
     return [page.format_map(known) for page in PAGES if set(re.findall(r"\{(\w+)\}", page)) <= known.keys()]
 
 
-def fault_of(answer: PageAnswer) -> str | None:
+def find_page_error(answer: PageAnswer) -> str | None:
     """Return the fault of an answer; None for a correct page."""
     if answer.status != 200:
         return f"status {answer.status}"
-    found = _UNKNOWN.search(answer.text)
-    return unescape(found[1]) if found else None
+    match = _UNKNOWN.search(answer.text)
+    return unescape(match[1]) if match else None

@@ -66,19 +66,19 @@ class Histogram:
     @classmethod
     def from_json(cls, fields: Mapping[str, object]) -> Histogram:
         """Return the histogram of `to_json`. Only for data of our own processes."""
-        found = cls()
+        histogram = cls()
         counts, maximum, total = fields["counts"], fields["most"], fields["sum"]
         assert (
             isinstance(counts, list) and isinstance(maximum, int | float) and isinstance(total, int | float)
         )
-        found._counts = {int(bucket): int(count) for bucket, count in counts}
-        found._maximum, found._sum = float(maximum), float(total)
-        return found
+        histogram._counts = {int(bucket): int(count) for bucket, count in counts}
+        histogram._maximum, histogram._sum = float(maximum), float(total)
+        return histogram
 
 
-def merged(parts: Iterable[Histogram]) -> Histogram:
+def merge_histograms(parts: Iterable[Histogram]) -> Histogram:
     """Return the sum of all histograms."""
-    found = Histogram()
+    total = Histogram()
     for part in parts:
-        found.merge(part)
-    return found
+        total.merge(part)
+    return total

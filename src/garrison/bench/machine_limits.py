@@ -17,10 +17,10 @@ def read_limits() -> LoadLimits:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft < hard:
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    return LoadLimits(files=hard, ports=_ports(), cores=os.cpu_count() or 1)
+    return LoadLimits(files=hard, ports=_count_ephemeral_ports(), cores=os.cpu_count() or 1)
 
 
-def _ports() -> int:
+def _count_ephemeral_ports() -> int:
     try:
         first, last = map(int, PORT_RANGE.read_text().split())
     except (OSError, ValueError):

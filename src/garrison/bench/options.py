@@ -37,7 +37,7 @@ class BenchmarkTarget:
         return self.address, self.agent_port
 
     @property
-    def enroll_place(self) -> tuple[str, int]:
+    def enroll_endpoint(self) -> tuple[str, int]:
         """Address and port for enrollment."""
         return self.address, self.enroll_port
 
@@ -74,7 +74,7 @@ class BenchmarkOptions:
     kill_command: str | None = None
 
 
-def check(options: BenchmarkOptions) -> None:
+def validate_options(options: BenchmarkOptions) -> None:
     """Check the options; raises `Refused` with the name of a wrong one."""
     for name, value, minimum, maximum in (
         ("--agents", options.agents, 1, MAX_AGENTS),
@@ -111,7 +111,7 @@ def parse_rates(text: str) -> tuple[float, ...]:
     return rates
 
 
-def parse_place(text: str, default_port: int) -> tuple[str, int]:
+def parse_endpoint(text: str, default_port: int) -> tuple[str, int]:
     """Return address and port of `ADDRESS`, `ADDRESS:PORT` or `[ADDRESS]:PORT`; raises `ValueError` for others."""
     address, port = text, ""
     if text.startswith("["):
@@ -126,6 +126,6 @@ def parse_place(text: str, default_port: int) -> tuple[str, int]:
     return address, int(port) if port else default_port
 
 
-def is_setting(text: str) -> bool:
+def is_internal_option(text: str) -> bool:
     """Return True for an internal option in the form `component.option=number`."""
     return _SETTING.fullmatch(text) is not None

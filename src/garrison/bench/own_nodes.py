@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from garrison.bench.options import AGENT_PORT, CONSOLE_PORT, ENROLL_PORT, BenchmarkTarget
-from garrison.cluster.control.client import ask
+from garrison.cluster.control.client import call_control_socket
 from garrison.cluster.rpc.nodes import ShowOwnStatus
 from garrison.config.internal import LOCAL_FILE
 from garrison.core.errors import GarrisonError, Refused
@@ -84,7 +84,7 @@ class OwnNode:
             log = self.home / "logs/terminal.log"
             raise Refused(f"{self.name} did not start:\n{log.read_text(errors='replace')[-2000:]}")
         try:
-            return ask(self.home, ShowOwnStatus()).ready
+            return call_control_socket(self.home, ShowOwnStatus()).ready
         except GarrisonError:
             return False
 
@@ -107,19 +107,19 @@ class OwnNodes:
             raise Refused("--nodes 2: two nodes cannot form a majority; use 1 or 3")
         block = f"127.{100 + os.getpid() % 100}.{time.monotonic_ns() // 1000 % 250 + 1}"
         addresses = [f"{block}.{number + 1}" for number in range(self.count)]
-        self._ports = free_ports(addresses)
+        self._ports = find_free_ports(addresses)
         key = secrets.token_hex(16)
         for number, address in enumerate(addresses):
             name = f"bench-{number + 1}"
             home = self.folder / name
-            self._init(name, home, address, ",".join(addresses), key)
+            self._init_home(name, home, address, ",".join(addresses), key)
             if self.ruleset is not None:
-                use_ruleset(home, self.ruleset)
+                install_ruleset(home, self.ruleset)
             if self.settings:
                 (home / "etc" / LOCAL_FILE).write_text("".join(f"{line}\n" for line in self.settings))
             self.nodes.append(OwnNode(name, address, home))
 
-    def _init(self, name: str, home: Path, address: str, members: str, key: str) -> None:
+    def _init_home(self, name: str, home: Path, address: str, members: str, key: str) -> None:
         agent_port, enroll_port, port, engine_port, api_port, console_port = self._ports
         words = [
             *GARRISON, "init", "manager", "--home", str(home), "--node-name", name, "--node-type", "master",
@@ -141,7 +141,7 @@ class OwnNodes:
         for node in self.nodes:
             node.start()
         for node in self.nodes:
-            await until_ready(node)
+            await wait_until_ready(node)
         return time.monotonic() - began
 
     def targets(self) -> tuple[BenchmarkTarget, ...]:
@@ -167,7 +167,7 @@ class OwnNodes:
             shutil.rmtree(self.folder, ignore_errors=True)
 
 
-async def until_ready(node: OwnNode) -> None:
+async def wait_until_ready(node: OwnNode) -> None:
     """Wait until the node is ready; raises `Refused` after START_TIMEOUT_S."""
     deadline = time.monotonic() + START_TIMEOUT_S
     while not await asyncio.to_thread(node.is_ready):
@@ -176,7 +176,7 @@ async def until_ready(node: OwnNode) -> None:
         await asyncio.sleep(0.05)
 
 
-def use_ruleset(home: Path, folder: Path) -> None:
+def install_ruleset(home: Path, folder: Path) -> None:
     """Replace the node's starter ruleset with that of `folder` (decoders/, rules/, lists/)."""
     if not (folder / "rules").is_dir() or not (folder / "decoders").is_dir():
         raise Refused(f"--ruleset {folder}: this folder needs decoders/ and rules/")
@@ -194,15 +194,15 @@ def use_ruleset(home: Path, folder: Path) -> None:
     conf = home / "etc/ossec.conf"
     entries = "".join(f"    <list>{name}</list>\n" for name in names)
     conf.write_text(conf.read_text().replace("  </ruleset>", f"{entries}  </ruleset>", 1))
-    for each in (home / "ruleset", home / "etc/lists"):
-        for path in (each, *each.rglob("*")):
+    for directory in (home / "ruleset", home / "etc/lists"):
+        for path in (directory, *directory.rglob("*")):
             path.chmod(0o750 if path.is_dir() else 0o640)
 
 
-def free_ports(addresses: list[str]) -> tuple[int, ...]:
+def find_free_ports(addresses: list[str]) -> tuple[int, ...]:
     """Return free ports for agents, enrollment, engine (two), API and console; the usual ones if they are free."""
     wanted = (AGENT_PORT, ENROLL_PORT, *ENGINE_PORTS, API_PORT, CONSOLE_PORT)
-    if all(is_free(address, port) for address in addresses for port in wanted):
+    if all(is_port_free(address, port) for address in addresses for port in wanted):
         return wanted
     probes = [socket.socket() for _ in wanted]
     try:
@@ -214,7 +214,7 @@ def free_ports(addresses: list[str]) -> tuple[int, ...]:
             probe.close()
 
 
-def is_free(address: str, port: int) -> bool:
+def is_port_free(address: str, port: int) -> bool:
     """Return True when no process uses the port."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

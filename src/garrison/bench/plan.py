@@ -60,7 +60,7 @@ def is_loopback(address: str) -> bool:
         return False
 
 
-def spread(
+def distribute_agents(
     agents: int, limits: LoadLimits, managers: Sequence[str], *, events_per_s: float = 0.0, processes: int = 0
 ) -> tuple[AgentSlice, ...]:
     """Return the agents of each process. Raises `Refused` with the exceeded limit and a solution.
@@ -84,10 +84,10 @@ def spread(
             f"{MAX_PROCESSES} is the maximum: raise ulimit -n (now {limits.files})"
         )
     count = max(1, min(count, agents))
-    return tuple(_slice(number, agents, count, limits, managers) for number in range(count))
+    return tuple(_build_agent_slice(number, agents, count, limits, managers) for number in range(count))
 
 
-def _slice(
+def _build_agent_slice(
     number: int, agents: int, processes: int, limits: LoadLimits, managers: Sequence[str]
 ) -> AgentSlice:
     first, last = number * agents // processes, (number + 1) * agents // processes
@@ -110,7 +110,7 @@ def _slice(
     )
 
 
-def paced(target: float, done: int, behind: int) -> int:
+def count_due_events(target: float, done: int, behind: int) -> int:
     """Return how many events are due now: `target` should have been sent, `done` were.
 
     Returns at most `behind`, so that a delayed process sends more slowly instead of a burst.

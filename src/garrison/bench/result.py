@@ -50,7 +50,7 @@ class Result:
         """Add a figure; the table shows figures in the order of these calls."""
         self.figures[name] = ResultFigure(value, unit, better)
 
-    def note_times(self, name: str, times: Histogram) -> None:
+    def record_durations(self, name: str, times: Histogram) -> None:
         """Add median, 99th percentile and maximum of durations, if there are any."""
         if len(times):
             self.note(f"{name}, median", times.percentile(0.5), "s", "less")
@@ -69,10 +69,10 @@ def read_result(text: str, path: str) -> Result:
         if not isinstance(fields, dict) or fields.pop("garrison_bench") != FORM:
             raise ValueError("another format")
         figures: Mapping[str, Mapping[str, Any]] = fields.pop("figures")
-        found = Result(**fields)
-        found.figures = {name: ResultFigure(**each) for name, each in figures.items()}
-        if not all(isinstance(each.value, int | float | None) for each in found.figures.values()):
+        result = Result(**fields)
+        result.figures = {name: ResultFigure(**figure) for name, figure in figures.items()}
+        if not all(isinstance(figure.value, int | float | None) for figure in result.figures.values()):
             raise ValueError("a figure is not a number")
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
         raise Refused(f"{path} is not a result file of garrison bench --json: {error}") from error
-    return found
+    return result

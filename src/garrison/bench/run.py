@@ -21,16 +21,16 @@ from pathlib import Path
 
 from garrison.bench import tools_client
 from garrison.bench.alert_follower import AlertFollower
-from garrison.bench.histogram import Histogram, merged
-from garrison.bench.load.lines import built_in
+from garrison.bench.histogram import Histogram, merge_histograms
+from garrison.bench.load.lines import generate_sample_lines
 from garrison.bench.load.tally import LoadTally
 from garrison.bench.load.worker_pool_client import WorkerPool
 from garrison.bench.options import BenchmarkOptions, BenchmarkTarget
-from garrison.bench.own_nodes import OwnNodes, until_ready
-from garrison.bench.plan import SOURCES, AgentSlice, LoadLimits, is_loopback, spread
+from garrison.bench.own_nodes import OwnNodes, wait_until_ready
+from garrison.bench.plan import SOURCES, AgentSlice, LoadLimits, distribute_agents, is_loopback
 from garrison.bench.result import Result
-from garrison.bench.usage import UsageReading, cpu_seconds, used
-from garrison.bench.usage_reader import cpu_until_now, processes_of_home, read_usage
+from garrison.bench.usage import UsageReading, compute_usage, cpu_seconds
+from garrison.bench.usage_reader import cpu_until_now, find_pids_of_home, read_usage
 from garrison.core.errors import Refused
 
 IMPORT_FROM = 500
@@ -53,14 +53,14 @@ RULES = (
 )
 
 
-def file_name(now: datetime) -> str:
+def past_alerts_path(now: datetime) -> str:
     """Return the file's path below `logs/alerts`: the last part of the day, which the node itself never reaches."""
     return f"{now:%Y}/{MONTHS[now.month - 1]}/ossec-alerts-{now:%d}-999.json"
 
 
-def past_alerts(count: int, now: float, agents: int) -> Iterator[bytes]:
+def generate_past_alerts(count: int, now: float, agents: int) -> Iterator[bytes]:
     """Yield `count` lines, distributed over the time before `now` (seconds since 1970), the oldest first."""
-    logs = built_in()
+    logs = generate_sample_lines()
     for number in range(count):
         at = now - SPAN_S + SPAN_S * number / count
         identity = number * 7919 % agents + 1
@@ -145,7 +145,7 @@ class BenchmarkRun:
     @property
     def agent_count(self) -> int:
         """The number of agents in all load processes."""
-        return sum(each.count for each in self.slices)
+        return sum(agent_slice.count for agent_slice in self.slices)
 
     # -- time -----------------------------------------------------------------------------------------------------
 
@@ -174,7 +174,7 @@ class BenchmarkRun:
         """Start the load processes."""
         managers = [target.address for target in self.targets]
         count = self.options.agents if agents is None else agents
-        self.slices = spread(
+        self.slices = distribute_agents(
             count, self.limits, managers, events_per_s=events_per_s, processes=self.options.processes
         )
         await self.worker_pool.start(len(self.slices))
@@ -213,8 +213,8 @@ class BenchmarkRun:
         self._enrolled += count
         orders = [
             {
-                "servers": [list(place.enroll_place) for place in places],
-                "sources": self._enroll_sources(number),
+                "servers": [list(place.enroll_endpoint) for place in places],
+                "sources": self._pick_enroll_source_addresses(number),
                 "prefix": f"bench-{self.token}-",
                 "first": first + number * count // workers,
                 "last": first + (number + 1) * count // workers,
@@ -234,17 +234,17 @@ class BenchmarkRun:
         for answer in answers:
             for text, times in answer["reasons"].items():
                 reasons[text] = reasons.get(text, 0) + times
-            for name, each in answer["usable"].items():
-                usable.setdefault(name, []).append(Histogram.from_json(each))
+            for name, histogram_json in answer["usable"].items():
+                usable.setdefault(name, []).append(Histogram.from_json(histogram_json))
         return Enrolled(
             count=sum(answer["enrolled"] for answer in answers),
             seconds=seconds,
             reasons=reasons,
-            took=merged(Histogram.from_json(answer["took"]) for answer in answers),
-            usable={name: merged(parts) for name, parts in usable.items()},
+            took=merge_histograms(Histogram.from_json(answer["took"]) for answer in answers),
+            usable={name: merge_histograms(parts) for name, parts in usable.items()},
         )
 
-    def _enroll_sources(self, number: int) -> list[str]:
+    def _pick_enroll_source_addresses(self, number: int) -> list[str]:
         """Return enough source addresses that no port of one is used again soon."""
         if not all(is_loopback(target.address) for target in self.targets):
             return []
@@ -263,13 +263,13 @@ class BenchmarkRun:
         orders = [
             {
                 "run": self.token,
-                "number": each.number,
-                "first": each.first,
-                "count": each.count,
+                "number": agent_slice.number,
+                "first": agent_slice.first,
+                "count": agent_slice.count,
                 "keys": str(self.keys),
                 "log": str(options.log) if options.log else "",
                 "servers": [list(target.place) for target in self.targets],
-                "sources": list(each.sources),
+                "sources": list(agent_slice.sources),
                 "spreads": spreads,
                 "keepalive_s": options.keepalive_s,
                 "retry_s": options.retry_s,
@@ -277,11 +277,13 @@ class BenchmarkRun:
                 "parallel": max(1, options.parallel // len(self.slices)),
                 "fresh": options.fresh,
             }
-            for each in self.slices
+            for agent_slice in self.slices
         ]
         answers = await self.worker_pool.each("set_up", orders, within_s=600.0)
-        if (found := sum(answer["agents"] for answer in answers)) < self.agent_count:
-            raise Refused(f"{self.keys} holds keys of {found} agents, fewer than --agents {options.agents}")
+        if (key_count := sum(answer["agents"] for answer in answers)) < self.agent_count:
+            raise Refused(
+                f"{self.keys} holds keys of {key_count} agents, fewer than --agents {options.agents}"
+            )
 
     async def connect(self, within_s: float) -> tuple[float, LoadTally]:
         """Connect all agents; return the seconds and the counts. Some agents may be missing after `within_s`."""
@@ -307,27 +309,27 @@ class BenchmarkRun:
 
     # -- managers -------------------------------------------------------------------------------------------------
 
-    def _roots(self) -> set[int]:
+    def _find_root_pids(self) -> set[int]:
         roots: set[int] = set()
         for target in self.targets:
             roots |= set(target.pids)
             if target.home is not None:
-                roots |= processes_of_home(target.home)
+                roots |= find_pids_of_home(target.home)
         return roots
 
     def usage(self) -> dict[int, UsageReading]:
         """Return the resource use of every process of the managers."""
-        return read_usage(self._roots())
+        return read_usage(self._find_root_pids())
 
     def cpu_until_now(self) -> float:
         """Return the managers' CPU seconds, including ended processes. Faster than `usage`."""
-        return cpu_until_now(self._roots())
+        return cpu_until_now(self._find_root_pids())
 
-    def note_usage(
+    def record_usage(
         self, before: dict[int, UsageReading], after: dict[int, UsageReading], seconds: float
     ) -> float:
         """Add the processes to the result; return the CPU seconds of all of them."""
-        uses = used(before, after)
+        uses = compute_usage(before, after)
         self.result.processes = [
             {
                 "name": use.name,
@@ -355,12 +357,14 @@ class BenchmarkRun:
         assert self.own is not None
         if self.options.alerts:
             now = datetime.now().astimezone()
-            path = self.own.nodes[0].home / "logs/alerts" / file_name(now)
+            path = self.own.nodes[0].home / "logs/alerts" / past_alerts_path(now)
             path.parent.mkdir(parents=True, exist_ok=True)
             with path.open("wb") as file:
-                file.writelines(past_alerts(self.options.alerts, now.timestamp(), self.options.agents))
+                file.writelines(
+                    generate_past_alerts(self.options.alerts, now.timestamp(), self.options.agents)
+                )
 
-    async def kill_one(self) -> str:
+    async def kill_chosen_node(self) -> str:
         """Kill the node in the options; return a description."""
         options = self.options
         if options.kill_pids:
@@ -384,7 +388,7 @@ class BenchmarkRun:
         await asyncio.to_thread(node.stop)
         began = time.monotonic()
         node.start()
-        await until_ready(node)
+        await wait_until_ready(node)
         took = time.monotonic() - began
         first = replace(self.targets[0], pids=(node.pid,))
         self.targets = (first, *self.targets[1:])

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from garrison.bench.result import Result, ResultFigure
 
 
-def number(value: float) -> str:
+def format_number(value: float) -> str:
     """Return at least three digits of a value, never as 1e+05: 0.00123, 1.23, 12.3, 123, 12,300."""
     if value == 0:
         return "0"
@@ -18,16 +18,16 @@ def number(value: float) -> str:
     return f"{value:.{digits}f}"
 
 
-def shown(figure: ResultFigure) -> str:
+def format_figure(figure: ResultFigure) -> str:
     """Return a value with its unit; short times are in milliseconds."""
     if figure.value is None:
         return "unknown"
     if figure.unit == "s" and 0 < abs(figure.value) < 1:
-        return f"{number(figure.value * 1000)} ms"
-    return f"{number(figure.value)} {figure.unit}".rstrip()
+        return f"{format_number(figure.value * 1000)} ms"
+    return f"{format_number(figure.value)} {figure.unit}".rstrip()
 
 
-def grid(rows: Sequence[Sequence[str]]) -> list[str]:
+def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
     """Return rows as lines: the first column aligned to the left, the others to the right."""
     if not rows:
         return []
@@ -41,30 +41,35 @@ def grid(rows: Sequence[Sequence[str]]) -> list[str]:
     ]
 
 
-def _cell(value: float | str) -> str:
-    return value if isinstance(value, str) else number(value)
+def _format_cell(value: float | str) -> str:
+    return value if isinstance(value, str) else format_number(value)
 
 
-def text_of(result: Result) -> str:
+def format_result(result: Result) -> str:
     """Return the complete result: figures, steps, processes, problems."""
-    parts = [[f"{result.scenario}"], grid([[name, shown(each)] for name, each in result.figures.items()])]
+    parts = [
+        [f"{result.scenario}"],
+        format_table([[name, format_figure(figure)] for name, figure in result.figures.items()]),
+    ]
     if result.steps:
         names = list(result.steps[0])
         parts.append(
-            grid([names, *([_cell(step.get(name, 0.0)) for name in names] for step in result.steps)])
+            format_table(
+                [names, *([_format_cell(step.get(name, 0.0)) for name in names] for step in result.steps)]
+            )
         )
     if result.processes:
         head = ["process", "pid", "CPU s", "cores", "PSS MB"]
         rows = [
             [
-                str(each["name"]),
-                str(each["pid"]),
-                number(each["cpu_s"]),
-                number(each["cores"]),
-                number(each["pss_bytes"] / 1e6),
+                str(process["name"]),
+                str(process["pid"]),
+                format_number(process["cpu_s"]),
+                format_number(process["cores"]),
+                format_number(process["pss_bytes"] / 1e6),
             ]
-            for each in result.processes
+            for process in result.processes
         ]
-        parts.append(grid([head, *rows]))
+        parts.append(format_table([head, *rows]))
     parts.append([f"PROBLEM: {problem}" for problem in result.problems])
     return "\n\n".join("\n".join(part) for part in parts if part)

@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 from garrison.bench.own_nodes import GARRISON
-from garrison.cluster.control.client import ask
+from garrison.cluster.control.client import call_control_socket
 from garrison.cluster.rpc.nodes import ShowOwnStatus
 from garrison.core.errors import GarrisonError, Refused
 
@@ -56,7 +56,7 @@ async def events_received(home: Path) -> int | None:
     A stock manager counts an event as received although it drops it from a full queue.
     """
     try:
-        return (await asyncio.to_thread(ask, home, ShowOwnStatus())).events
+        return (await asyncio.to_thread(call_control_socket, home, ShowOwnStatus())).events
     except GarrisonError:
         pass
     try:

@@ -28,23 +28,25 @@ class ProcessUsage:
     pss_bytes: int
 
 
-def used(before: Mapping[int, UsageReading], after: Mapping[int, UsageReading]) -> tuple[ProcessUsage, ...]:
+def compute_usage(
+    before: Mapping[int, UsageReading], after: Mapping[int, UsageReading]
+) -> tuple[ProcessUsage, ...]:
     """Return the use of each current process since `before`, and one row for all ended ones, such as sealers."""
-    found = []
+    usages = []
     for pid, now in sorted(after.items()):
         then = before.get(pid)
         since = then.cpu_s if then is not None and then.name == now.name else 0.0
-        found.append(
+        usages.append(
             ProcessUsage(pid=pid, name=now.name, cpu_s=max(0.0, now.cpu_s - since), pss_bytes=now.pss_bytes)
         )
-    ended_s = round(_total_s(after) - _total_s(before) - cpu_seconds(found), 3)
+    ended_s = round(_sum_cpu_s(after) - _sum_cpu_s(before) - cpu_seconds(usages), 3)
     if ended_s > 0:
-        found.append(ProcessUsage(pid=0, name="ended processes", cpu_s=ended_s, pss_bytes=0))
-    return tuple(found)
+        usages.append(ProcessUsage(pid=0, name="ended processes", cpu_s=ended_s, pss_bytes=0))
+    return tuple(usages)
 
 
-def _total_s(readings: Mapping[int, UsageReading]) -> float:
-    return sum(each.cpu_s + each.ended_cpu_s for each in readings.values())
+def _sum_cpu_s(readings: Mapping[int, UsageReading]) -> float:
+    return sum(reading.cpu_s + reading.ended_cpu_s for reading in readings.values())
 
 
 def cpu_seconds(uses: Sequence[ProcessUsage]) -> float:
@@ -54,20 +56,20 @@ def cpu_seconds(uses: Sequence[ProcessUsage]) -> float:
 
 def memory_bytes(readings: Mapping[int, UsageReading]) -> int:
     """Return the memory of all processes."""
-    return sum(each.pss_bytes for each in readings.values())
+    return sum(reading.pss_bytes for reading in readings.values())
 
 
-def children_of(roots: set[int], parents: Mapping[int, int]) -> set[int]:
+def find_process_tree(roots: set[int], parents: Mapping[int, int]) -> set[int]:
     """Return the roots and all their descendants; `parents` is child -> parent."""
-    found, grows = set(roots), True
+    pids, grows = set(roots), True
     while grows:
-        more = {pid for pid, parent in parents.items() if parent in found} - found
-        found |= more
+        more = {pid for pid, parent in parents.items() if parent in pids} - pids
+        pids |= more
         grows = bool(more)
-    return found
+    return pids
 
 
-def short_name(words: Sequence[str]) -> str:
+def format_process_name(words: Sequence[str]) -> str:
     """Return a short name for a process with this command line."""
     if not words:
         return "?"

@@ -6,16 +6,16 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from garrison.bench.usage import UsageReading, children_of, short_name
+from garrison.bench.usage import UsageReading, find_process_tree, format_process_name
 
 PROC = Path("/proc")
 PID_FOLDERS = ("var/run", "queue/engine")
 _TICKS = os.sysconf("SC_CLK_TCK")
 
 
-def processes_of_home(home: Path) -> set[int]:
+def find_pids_of_home(home: Path) -> set[int]:
     """Return the running processes with a pid file in a manager's home, ours or a stock one."""
-    found = set()
+    pids = set()
     for folder in PID_FOLDERS:
         for path in (home / folder).glob("*.pid"):
             try:
@@ -23,35 +23,35 @@ def processes_of_home(home: Path) -> set[int]:
             except (OSError, ValueError):
                 continue
             if (PROC / str(pid)).exists():
-                found.add(pid)
-    return found
+                pids.add(pid)
+    return pids
 
 
 def read_usage(roots: Iterable[int]) -> dict[int, UsageReading]:
     """Return readings of these processes and their descendants, without those that have just ended."""
-    found = {}
-    for pid in children_of(set(roots), _parents()):
-        reading = _read(pid)
+    readings = {}
+    for pid in find_process_tree(set(roots), _read_parent_pids()):
+        reading = _read_process_usage(pid)
         if reading is not None:
-            found[pid] = reading
-    return found
+            readings[pid] = reading
+    return readings
 
 
 def cpu_until_now(roots: Iterable[int]) -> float:
     """Return the CPU seconds of these processes and their descendants, including ended ones."""
-    stats = (_stat(pid) for pid in children_of(set(roots), _parents()))
+    stats = (_read_stat_fields(pid) for pid in find_process_tree(set(roots), _read_parent_pids()))
     return sum(sum(map(int, fields[11:15])) for fields in stats if fields) / _TICKS
 
 
-def _parents() -> dict[int, int]:
+def _read_parent_pids() -> dict[int, int]:
     parents = {}
     for entry in PROC.iterdir():
-        if entry.name.isdigit() and (fields := _stat(int(entry.name))):
+        if entry.name.isdigit() and (fields := _read_stat_fields(int(entry.name))):
             parents[int(entry.name)] = int(fields[1])
     return parents
 
 
-def _stat(pid: int) -> list[str]:
+def _read_stat_fields(pid: int) -> list[str]:
     """Return the fields of `stat` after the name: state, parent, ..."""
     try:
         return (PROC / str(pid) / "stat").read_text().rpartition(")")[2].split()
@@ -59,8 +59,8 @@ def _stat(pid: int) -> list[str]:
         return []
 
 
-def _read(pid: int) -> UsageReading | None:
-    folder, fields = PROC / str(pid), _stat(pid)
+def _read_process_usage(pid: int) -> UsageReading | None:
+    folder, fields = PROC / str(pid), _read_stat_fields(pid)
     if not fields:
         return None
     try:
@@ -74,7 +74,7 @@ def _read(pid: int) -> UsageReading | None:
     cpu_s = (int(fields[11]) + int(fields[12])) / _TICKS
     return UsageReading(
         pid=pid,
-        name=short_name(words),
+        name=format_process_name(words),
         cpu_s=cpu_s,
         pss_bytes=int(pss.split()[1]) * 1024 if pss else 0,
         ended_cpu_s=(int(fields[13]) + int(fields[14])) / _TICKS,

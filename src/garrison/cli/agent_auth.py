@@ -26,7 +26,7 @@ from garrison.agent.enroll import (
     OperatorLine,
     agent_name,
     ip_field,
-    password_in,
+    parse_password,
 )
 from garrison.agent.enroll_client import request_key
 from garrison.agent.store import AgentStore, read_text
@@ -98,7 +98,7 @@ _TEXTS = {
 }  # fmt: skip
 
 
-def parse(arguments: Sequence[str]) -> AuthOptions:
+def parse_options(arguments: Sequence[str]) -> AuthOptions:
     """Return the options of a command line. Raises `ValueError` with a text for the operator."""
     try:
         given, rest = getopt.getopt(list(arguments), LETTERS, ["home="])
@@ -113,13 +113,15 @@ def parse(arguments: Sequence[str]) -> AuthOptions:
         elif flag in _TEXTS:
             setattr(options, _TEXTS[flag], value)
         elif flag == "-p":
-            options.port = _number(value, 1, 65535, "Invalid port: {}")
+            options.port = _parse_number(value, 1, 65535, "Invalid port: {}")
         elif flag == "-n":
-            options.interface_index = _number(value, 1, 2**31 - 1, "Invalid network interface index: {}")
+            options.interface_index = _parse_number(
+                value, 1, 2**31 - 1, "Invalid network interface index: {}"
+            )
     return options
 
 
-def _number(text: str, minimum: int, maximum: int, complaint: str) -> int:
+def _parse_number(text: str, minimum: int, maximum: int, complaint: str) -> int:
     if text.isascii() and text.isdigit() and minimum <= int(text[:12]) <= maximum:
         return int(text)
     raise ValueError(complaint.format(text))
@@ -160,7 +162,7 @@ class ToolOutput:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Return 0 when a key was stored and after -V or -t; 1 otherwise."""
     try:
-        options = parse(sys.argv[1:] if arguments is None else arguments)
+        options = parse_options(sys.argv[1:] if arguments is None else arguments)
     except ValueError as error:
         print(f"{TOOL}: {error}", file=sys.stderr)
         print(HELP, file=sys.stderr)
@@ -192,7 +194,7 @@ def _enroll(options: AuthOptions, home: Path, output: ToolOutput) -> int:
         return 1
     store = AgentStore(home)
     output.info(f"Requesting a key from server: {options.manager}")
-    request = _enrollment_request(options, store, output)
+    request = _build_enrollment_request(options, store, output)
     entry = asyncio.run(request_key(request, output))
     if entry is None:
         return 1
@@ -201,11 +203,13 @@ def _enroll(options: AuthOptions, home: Path, output: ToolOutput) -> int:
     return 0
 
 
-def _enrollment_request(options: AuthOptions, store: AgentStore, output: ToolOutput) -> EnrollmentRequest:
+def _build_enrollment_request(
+    options: AuthOptions, store: AgentStore, output: ToolOutput
+) -> EnrollmentRequest:
     password = options.password
     if password is None:
         text = read_text(store.home / PASSWORD_FILE)
-        password = password_in(text) if text else None
+        password = parse_password(text) if text else None
         if password:
             output.info(f"Using password specified on file: {PASSWORD_FILE}")
         else:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
 from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, call_control_socket, find_home
 from garrison.cluster.rpc.agents import (
     AgentDetails,
     BlockAddress,
@@ -130,25 +130,33 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _run(options: ControlOptions, home: Path) -> int:
     if options.list:
-        print(list_text(options, ask(home, ListAgents())), end="")
+        print(format_agent_list(options, call_control_socket(home, ListAgents())), end="")
         return 0
     if options.info:
-        return _info(options, home)
+        return _print_agent_info(options, home)
     if options.responses:
-        print(responses_text(ask(home, ListResponses())))
+        print(format_active_responses(call_control_socket(home, ListResponses())))
         return 0
     return _send_command(options, home)
 
 
-def list_text(options: ControlOptions, agents: Sequence[ListedAgent]) -> str:
+def format_agent_list(options: ControlOptions, agents: Sequence[ListedAgent]) -> str:
     """Return the list as text, as CSV (`-s`) or as JSON (`-j`)."""
-    chosen = [agent for agent in agents if _is_wanted(options, agent)]
+    chosen = [agent for agent in agents if _matches_status_filter(options, agent)]
     if options.json:
-        rows = [{"id": row.id, "name": row.name, "ip": row.ip, "status": _word(row)} for row in chosen]
+        rows = [
+            {"id": row.id, "name": row.name, "ip": row.ip, "status": _format_status(row)} for row in chosen
+        ]
         return json.dumps({"error": 0, "data": rows}, separators=(",", ":"))
     if options.csv:
-        return "".join(f"{row.id},{_shown(row)},{row.ip},{_local(row)},\n" for row in chosen)
-    lines = [f"   ID: {row.id}, Name: {_shown(row)}, IP: {row.ip}, {_local(row)}\n" for row in chosen]
+        return "".join(
+            f"{row.id},{_format_agent_name(row)},{row.ip},{_format_status_with_local(row)},\n"
+            for row in chosen
+        )
+    lines = [
+        f"   ID: {row.id}, Name: {_format_agent_name(row)}, IP: {row.ip}, {_format_status_with_local(row)}\n"
+        for row in chosen
+    ]
     text = "\nWazuh agent_control. List of available agents:\n"
     if options.only_disconnected:
         text += "\n"
@@ -158,7 +166,7 @@ def list_text(options: ControlOptions, agents: Sequence[ListedAgent]) -> str:
     return text + "\n"
 
 
-def _is_wanted(options: ControlOptions, agent: ListedAgent) -> bool:
+def _matches_status_filter(options: ControlOptions, agent: ListedAgent) -> bool:
     if options.only_active:
         return agent.status == "active"
     if options.only_disconnected:
@@ -166,21 +174,21 @@ def _is_wanted(options: ControlOptions, agent: ListedAgent) -> bool:
     return True
 
 
-def _word(agent: ListedAgent) -> str:
+def _format_status(agent: ListedAgent) -> str:
     return STATUS_WORDS.get(agent.status, "Unknown")
 
 
-def _local(agent: ListedAgent) -> str:
-    return "Active/Local" if agent.id == "000" else _word(agent)
+def _format_status_with_local(agent: ListedAgent) -> str:
+    return "Active/Local" if agent.id == "000" else _format_status(agent)
 
 
-def _shown(agent: ListedAgent) -> str:
+def _format_agent_name(agent: ListedAgent) -> str:
     return f"{agent.name} (server)" if agent.id == "000" else agent.name
 
 
-def _info(options: ControlOptions, home: Path) -> int:
+def _print_agent_info(options: ControlOptions, home: Path) -> int:
     try:
-        agent = ask(home, ShowAgent(options.info.zfill(3)))
+        agent = call_control_socket(home, ShowAgent(options.info.zfill(3)))
     except Refused as error:
         if error.code != 1701:
             raise
@@ -190,11 +198,11 @@ def _info(options: ControlOptions, home: Path) -> int:
         print(f"\n** Invalid agent id '{options.info}'.")
         print(HELP)
         return 1
-    print(info_text(options, agent), end="")
+    print(format_agent_info(options, agent), end="")
     return 0
 
 
-def info_text(options: ControlOptions, agent: AgentDetails) -> str:
+def format_agent_info(options: ControlOptions, agent: AgentDetails) -> str:
     """Return one agent as text, CSV or JSON; missing values read `(null)` or `Unknown`."""
     seen = agent.last_keep_alive
     if options.json:
@@ -202,7 +210,7 @@ def info_text(options: ControlOptions, agent: AgentDetails) -> str:
             "id": agent.id,
             "name": agent.name,
             "ip": agent.ip,
-            "status": _local(agent),
+            "status": _format_status_with_local(agent),
             "os": agent.os,
             "version": agent.version,
             "configSum": agent.config_sum,
@@ -213,30 +221,38 @@ def info_text(options: ControlOptions, agent: AgentDetails) -> str:
         }
         return json.dumps({"error": 0, "data": fields}, separators=(",", ":"))
     if options.csv:
-        cells = [agent.id, _shown(agent), agent.ip, _local(agent), agent.os, agent.version, seen]
-        return ",".join(_or_null(cell) for cell in cells) + ",Unknown,\n"
+        cells = [
+            agent.id,
+            _format_agent_name(agent),
+            agent.ip,
+            _format_status_with_local(agent),
+            agent.os,
+            agent.version,
+            seen,
+        ]
+        return ",".join(_format_or_null(cell) for cell in cells) + ",Unknown,\n"
     suffix = " (local instance)" if agent.id == "000" else ""
     return (
         "\nWazuh agent_control. Agent information:\n"
         f"   Agent ID:   {agent.id}{suffix}\n"
         f"   Agent Name: {agent.name}\n"
         f"   IP address: {agent.ip}\n"
-        f"   Status:     {_local(agent)}\n\n"
-        f"   Operating system:    {_or_null(agent.os)}\n"
-        f"   Client version:      {_or_null(agent.version)}\n"
-        f"   Configuration hash:  {_or_null(agent.config_sum)}\n"
-        f"   Shared file hash:    {_or_null(agent.merged_sum)}\n"
-        f"   Last keep alive:     {_or_null(seen)}\n\n"
+        f"   Status:     {_format_status_with_local(agent)}\n\n"
+        f"   Operating system:    {_format_or_null(agent.os)}\n"
+        f"   Client version:      {_format_or_null(agent.version)}\n"
+        f"   Configuration hash:  {_format_or_null(agent.config_sum)}\n"
+        f"   Shared file hash:    {_format_or_null(agent.merged_sum)}\n"
+        f"   Last keep alive:     {_format_or_null(seen)}\n\n"
         "   Syscheck last started at:  Unknown\n"
         "   Syscheck last ended at:    Unknown\n"
     )
 
 
-def _or_null(value: object) -> str:
+def _format_or_null(value: object) -> str:
     return "(null)" if value in (None, "") else str(value)
 
 
-def responses_text(responses: Sequence[ListedResponse]) -> str:
+def format_active_responses(responses: Sequence[ListedResponse]) -> str:
     """Return the output of `-L`."""
     lines = ["", "Wazuh agent_control. Available active responses:", ""]
     lines += [f"   Response name: {row.name}, command: {row.command}" for row in responses]
@@ -248,25 +264,25 @@ def responses_text(responses: Sequence[ListedResponse]) -> str:
 def _send_command(options: ControlOptions, home: Path) -> int:
     target = "all" if options.everybody else options.agent.zfill(3) if options.agent else ""
     if options.block:
-        return _respond(options, home, target)
+        return _run_active_response(options, home, target)
     if not target:
         if options.restart:
-            return _fail(options, 45, "** Agent not specified.")
-        return _fail(options, 0, "** Invalid argument combination.", with_help=True)
+            return _print_failure(options, 45, "** Agent not specified.")
+        return _print_failure(options, 0, "** Invalid argument combination.", with_help=True)
     order, doing, number = (
         (RestartAgents(id=target), f"Restarting agent: {'(all)' if target == 'all' else target}", 46)
         if options.restart
-        else (ScanAgents(id=target), _scan_words(target), 44)
+        else (ScanAgents(id=target), _format_scan_message(target), 44)
     )
-    outcome = ask(home, order, timeout_s=60.0)
+    outcome = call_control_socket(home, order, timeout_s=60.0)
     print_worker_name(TOOL, home)
     if target != "all" and outcome.missed:
         what = "restart agent" if options.restart else "restart syscheck on agent"
-        return _fail(options, number, f"** Unable to {what}: {target}")
-    return _succeed(options, f"Wazuh agent_control: {doing}", outcome)
+        return _print_failure(options, number, f"** Unable to {what}: {target}")
+    return _print_success(options, f"Wazuh agent_control: {doing}", outcome)
 
 
-def _scan_words(target: str) -> str:
+def _format_scan_message(target: str) -> str:
     if target == "all":
         return "Restarting Syscheck/Rootcheck on all agents."
     if target == "000":
@@ -274,23 +290,25 @@ def _scan_words(target: str) -> str:
     return f"Restarting Syscheck/Rootcheck on agent: {target}"
 
 
-def _respond(options: ControlOptions, home: Path, target: str) -> int:
+def _run_active_response(options: ControlOptions, home: Path, target: str) -> int:
     if not target or not options.response:
-        return _fail(options, 0, "** Invalid argument combination.", with_help=True)
+        return _print_failure(options, 0, "** Invalid argument combination.", with_help=True)
     try:
-        outcome = ask(home, BlockAddress(options.response, options.block, id=target), timeout_s=60.0)
+        outcome = call_control_socket(
+            home, BlockAddress(options.response, options.block, id=target), timeout_s=60.0
+        )
         print_worker_name(TOOL, home)
     except Refused as error:
-        return _fail(options, 47, f"** {error.message}")
+        return _print_failure(options, 47, f"** {error.message}")
     if target != "all" and outcome.missed:
-        return _fail(options, 47, f"** Unable to run active response on agent: {target}")
+        return _print_failure(options, 47, f"** Unable to run active response on agent: {target}")
     where = "(all)" if target == "all" else target
-    return _succeed(
+    return _print_success(
         options, f"Wazuh agent_control: Running active response '{options.response}' on: {where}", outcome
     )
 
 
-def _succeed(options: ControlOptions, text: str, outcome: OrderOutcome) -> int:
+def _print_success(options: ControlOptions, text: str, outcome: OrderOutcome) -> int:
     if options.json:
         print(json.dumps({"error": 0, "data": text.split(": ", 1)[1]}, separators=(",", ":")), end="")
     else:
@@ -300,7 +318,7 @@ def _succeed(options: ControlOptions, text: str, outcome: OrderOutcome) -> int:
     return 0
 
 
-def _fail(options: ControlOptions, number: int, text: str, *, with_help: bool = False) -> int:
+def _print_failure(options: ControlOptions, number: int, text: str, *, with_help: bool = False) -> int:
     if options.json:
         print(
             json.dumps({"error": number, "message": text.removeprefix("** ")}, separators=(",", ":")), end=""

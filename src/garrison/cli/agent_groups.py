@@ -13,7 +13,7 @@ from pathlib import Path
 
 from garrison.cli.stock_tool import print_worker_name
 from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, call_control_socket, find_home
 from garrison.cluster.rpc.groups import (
     AddGroup,
     AssignGroup,
@@ -96,44 +96,44 @@ def _run(options: argparse.Namespace, home: Path) -> str:
     if options.usage:
         return USAGE.format(name="agent_groups.py")
     if options.add:
-        return _add(options, home, agent, group)
+        return _add_group_or_membership(options, home, agent, group)
     if options.remove:
-        return _remove(options, home, agent, group)
+        return _remove_group_or_membership(options, home, agent, group)
     if options.list_files:
         if group is None:
             raise BadOptions("Missing group.")
-        return _files(home, group)
+        return _list_group_files(home, group)
     if options.show_group or options.show_sync:
         if agent is None:
             raise BadOptions("Missing agent ID.")
         return _show_group(home, agent) if options.show_group else _show_sync(home, agent)
     if agent is not None:
         raise BadOptions("Bad argument combination.")
-    return _agents(home, group) if group is not None else _groups(home)
+    return _list_group_agents(home, group) if group is not None else _list_groups(home)
 
 
-def _groups(home: Path) -> str:
-    groups = ask(home, ListGroups())
+def _list_groups(home: Path) -> str:
+    groups = call_control_socket(home, ListGroups())
     lines = [f"Groups ({len(groups)}):", *(f"  {group.name} ({group.count})" for group in groups)]
-    unassigned = sum(not row.groups for row in ask(home, ListMemberships()))
+    unassigned = sum(not row.groups for row in call_control_socket(home, ListMemberships()))
     return "\n".join([*lines, f"Unassigned agents: {unassigned}."])
 
 
-def _agents(home: Path, group: str) -> str:
-    agents = ask(home, ListGroupAgents(group))
+def _list_group_agents(home: Path, group: str) -> str:
+    agents = call_control_socket(home, ListGroupAgents(group))
     if not agents:
         return f"No agents found in group '{group}'."
     rows = [f"  ID: {agent.id}  Name: {agent.name}." for agent in agents]
     return "\n".join([f"{len(agents)} agent(s) in group '{group}':", *rows])
 
 
-def _files(home: Path, group: str) -> str:
-    files = ask(home, ListGroupFiles(group))
+def _list_group_files(home: Path, group: str) -> str:
+    files = call_control_socket(home, ListGroupFiles(group))
     width = max((len(file.name) for file in files), default=0) + 2
     rows = [f"  {file.name.ljust(width)}[{file.md5}]" for file in files]
     excluded = [
         f"  {printable(file.name, 200)}: {printable(file.why, 200)}"
-        for file in ask(home, ListLeftOutFiles(group))
+        for file in call_control_socket(home, ListLeftOutFiles(group))
     ]
     if excluded:
         excluded.insert(0, f"{len(excluded)} files that agents do not receive:")
@@ -141,57 +141,63 @@ def _files(home: Path, group: str) -> str:
 
 
 def _show_group(home: Path, agent: str) -> str:
-    found = ask(home, ShowMembership(agent))
-    groups = ", ".join(found.groups) or "Null"
-    return f"The agent '{found.name}' with ID '{agent}' belongs to groups: {groups}."
+    membership = call_control_socket(home, ShowMembership(agent))
+    groups = ", ".join(membership.groups) or "Null"
+    return f"The agent '{membership.name}' with ID '{agent}' belongs to groups: {groups}."
 
 
 def _show_sync(home: Path, agent: str) -> str:
-    synced = ask(home, ShowGroupSync(agent)).synced
+    synced = call_control_socket(home, ShowGroupSync(agent)).synced
     return f"Agent '{agent}' is {'' if synced else 'not '}synchronized. "
 
 
-def _add(options: argparse.Namespace, home: Path, agent: str | None, group: str | None) -> str:
+def _add_group_or_membership(
+    options: argparse.Namespace, home: Path, agent: str | None, group: str | None
+) -> str:
     if group is None:
         raise BadOptions("Missing agent ID or group.")
     if agent is None:
-        if not _confirmed(options, f"Do you want to create the group '{group}'?"):
+        if not _prompt_for_confirmation(options, f"Do you want to create the group '{group}'?"):
             return "Cancelled."
-        _change(home, AddGroup(group))
+        _send_change(home, AddGroup(group))
         return f"Group '{group}' created."
-    if not _confirmed(options, f"Do you want to add the group '{group}' to the agent '{agent}'?"):
+    if not _prompt_for_confirmation(
+        options, f"Do you want to add the group '{group}' to the agent '{agent}'?"
+    ):
         return "Cancelled."
-    _change(home, AssignGroup(agent, group, options.force))
+    _send_change(home, AssignGroup(agent, group, options.force))
     return f"Group '{group}' added to agent '{agent}'."
 
 
-def _remove(options: argparse.Namespace, home: Path, agent: str | None, group: str | None) -> str:
+def _remove_group_or_membership(
+    options: argparse.Namespace, home: Path, agent: str | None, group: str | None
+) -> str:
     if agent is None and group is None:
         raise BadOptions("Missing agent ID or group.")
     if agent is None:
-        if not _confirmed(options, f"Do you want to remove the '{group}' group?"):
+        if not _prompt_for_confirmation(options, f"Do you want to remove the '{group}' group?"):
             return "Cancelled."
-        _change(home, RemoveGroup(group or ""))
+        _send_change(home, RemoveGroup(group or ""))
         return f"Group {group} removed."
     question = (
         f"Do you want to delete the group '{group}' of agent '{agent}'?"
         if group
         else f"Do you want to delete all groups of agent '{agent}'?"
     )
-    if not _confirmed(options, question):
+    if not _prompt_for_confirmation(options, question):
         return "Cancelled."
-    removed = _change(home, UnassignGroup(agent, group)).removed
+    removed = _send_change(home, UnassignGroup(agent, group)).removed
     return "\n".join(f"Agent '{agent}' removed from {name}." for name in removed)
 
 
-def _change(home: Path, request: Request[A]) -> A:
+def _send_change(home: Path, request: Request[A]) -> A:
     """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = ask(home, request)
+    answer = call_control_socket(home, request)
     print_worker_name("agent_groups", home)
     return answer
 
 
-def _confirmed(options: argparse.Namespace, request: str) -> bool:
+def _prompt_for_confirmation(options: argparse.Namespace, request: str) -> bool:
     return bool(options.quiet) or input(f"{request} [y/N]: ") in ("y", "Y")
 
 

@@ -41,22 +41,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     unassign = actions.add_parser("unassign", help="remove agents from a group")
     remove = actions.add_parser("remove", help="delete agents and their keys")
     add_yes_option(remove)
-    for each in (assign, unassign):
-        each.add_argument("group", metavar="GROUP", help="an existing group")
-    for each in (restart, assign, unassign, remove):
-        each.add_argument("agents", nargs="+", metavar="AGENT", help="ids or names; a number is an id")
-    for each in actions.choices.values():
-        add_json_option(each)
-        add_target_options(each)
+    for subparser in (assign, unassign):
+        subparser.add_argument("group", metavar="GROUP", help="an existing group")
+    for subparser in (restart, assign, unassign, remove):
+        subparser.add_argument("agents", nargs="+", metavar="AGENT", help="ids or names; a number is an id")
+    for subparser in actions.choices.values():
+        add_json_option(subparser)
+        add_target_options(subparser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Return 0, or 1 when the command failed for some agents."""
     target = find_target(options)
     if options.action == "list":
-        return _list(target, options)
+        return _list_agents(target, options)
     if options.action == "show":
-        return _show(target, options)
+        return _show_agent(target, options)
     ids = list(dict.fromkeys(agent_id_of(target, word) for word in options.agents))
     query: QueryValues
     match options.action:
@@ -94,7 +94,7 @@ def run(options: argparse.Namespace) -> int:
     return status
 
 
-def _find(target: CommandTarget, query: QueryValues) -> ItemPage[Document]:
+def _find_agents(target: CommandTarget, query: QueryValues) -> ItemPage[Document]:
     page: ItemPage[Document] = target.call("GET", "/agents", query, kind=ItemPage[Document])
     return page
 
@@ -103,25 +103,25 @@ def agent_id_of(target: CommandTarget, word: str) -> str:
     """Return the id for an agent's number or name; `Refused` for an unknown name."""
     if re.fullmatch(r"[0-9]{1,8}", word):
         return word.zfill(3)
-    for agent in _find(target, {"name": word, "select": "name"}).affected_items:
+    for agent in _find_agents(target, {"name": word, "select": "name"}).affected_items:
         if agent.get("name") == word:
             return str(agent.get("id"))
     raise Refused(f"no agent has the name '{word}'; see garrison agents list")
 
 
-def _list(target: CommandTarget, options: argparse.Namespace) -> int:
+def _list_agents(target: CommandTarget, options: argparse.Namespace) -> int:
     filters = {
         "status": options.status,
         "group": options.group,
         "node_name": options.node,
         "q": options.query,
     }
-    page = _find(target, {**filters, "search": options.text, "limit": options.limit})
+    page = _find_agents(target, {**filters, "search": options.text, "limit": options.limit})
     if options.json:
         print_json(page.affected_items)
     else:
-        agents = (dict(_fields(each)) for each in page.affected_items)
-        print_table(list(COLUMNS), ([each.get(name) for name in COLUMNS.values()] for each in agents))
+        agents = (dict(_flatten_fields(agent)) for agent in page.affected_items)
+        print_table(list(COLUMNS), ([agent.get(name) for name in COLUMNS.values()] for agent in agents))
     if page.total_affected_items > len(page.affected_items):
         print(
             f"{len(page.affected_items)} of {page.total_affected_items} agents: raise --limit",
@@ -130,26 +130,26 @@ def _list(target: CommandTarget, options: argparse.Namespace) -> int:
     return 0
 
 
-def _show(target: CommandTarget, options: argparse.Namespace) -> int:
-    page = _find(target, {"agents_list": agent_id_of(target, options.agent)})
+def _show_agent(target: CommandTarget, options: argparse.Namespace) -> int:
+    page = _find_agents(target, {"agents_list": agent_id_of(target, options.agent)})
     for agent in page.affected_items:
         if options.json:
             print_json(agent)
         else:
-            print_table(["field", "value"], sorted(_fields(agent)))
+            print_table(["field", "value"], sorted(_flatten_fields(agent)))
     return _print_failures(page)
 
 
-def _fields(item: Document, prefix: str = "") -> Iterator[tuple[str, str]]:
+def _flatten_fields(item: Document, prefix: str = "") -> Iterator[tuple[str, str]]:
     """Yield pairs such as (`os.name`, `Debian`)."""
     for name, value in item.items():
         if isinstance(value, dict):
-            yield from _fields(value, f"{prefix}{name}.")
+            yield from _flatten_fields(value, f"{prefix}{name}.")
         else:
             yield prefix + name, ",".join(map(str, value)) if isinstance(value, list) else str(value)
 
 
 def _print_failures(page: ItemPage[Document] | ItemPage[str]) -> int:
-    for each in page.failed_items:
-        print(f"ERROR: {', '.join(map(str, each.id))}: {each.error.message}", file=sys.stderr)
+    for failure in page.failed_items:
+        print(f"ERROR: {', '.join(map(str, failure.id))}: {failure.error.message}", file=sys.stderr)
     return 1 if page.failed_items else 0

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from garrison.cli.cluster import tables as cluster_tables
 from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, call_control_socket, find_home
 from garrison.cluster.rpc.agents import ListAgents
 from garrison.cluster.rpc.nodes import ListNodes, ShowHealth, ShowRole
 from garrison.core.errors import GarrisonError, Refused
@@ -60,22 +60,22 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = make_parser()
     options = parser.parse_args(arguments)
     try:
-        text = _answer(parser, options, find_home(options.home))
+        text = _build_output(parser, options, find_home(options.home))
     except NotRunning as error:
         if options.debug:
             print(f"DEBUG: {error}", file=sys.stderr)
-        return _complain("Cluster is not running.")
+        return _print_error("Cluster is not running.")
     except Refused as error:
-        return _complain(f"Error {error.code} - {error.message}" if error.code else error.message)
+        return _print_error(f"Error {error.code} - {error.message}" if error.code else error.message)
     except GarrisonError as error:
-        return _complain(str(error))
+        return _print_error(str(error))
     if text is None:
         return 1
     print(text)
     return 0
 
 
-def _answer(parser: argparse.ArgumentParser, options: argparse.Namespace, home: Path) -> str | None:
+def _build_output(parser: argparse.ArgumentParser, options: argparse.Namespace, home: Path) -> str | None:
     if options.usage:
         return cluster_tables.USAGE
     if options.filter_agent_status and not options.list_agents:
@@ -83,7 +83,7 @@ def _answer(parser: argparse.ArgumentParser, options: argparse.Namespace, home: 
         return None
     if not (options.list_nodes or options.list_agents or options.health):
         return parser.format_help().rstrip("\n")
-    if not ask(home, ShowRole()).cluster_enabled:
+    if not call_control_socket(home, ShowRole()).cluster_enabled:
         raise NotRunning("the cluster is disabled in this node's configuration")
     return _ask_and_render(options, home)
 
@@ -91,19 +91,21 @@ def _answer(parser: argparse.ArgumentParser, options: argparse.Namespace, home: 
 def _ask_and_render(options: argparse.Namespace, home: Path) -> str:
     nodes: list[str] = options.filter_node
     if options.list_nodes:
-        return cluster_tables.node_table(ask(home, ListNodes(nodes)))
+        return cluster_tables.format_node_table(call_control_socket(home, ListNodes(nodes)))
     if options.list_agents:
         wrong = [word for word in options.filter_agent_status if word not in AGENT_STATUSES]
         if wrong:
             raise Refused(f"'{wrong[0]}' is not a status. Statuses are: {', '.join(AGENT_STATUSES)}", 1729)
-        return cluster_tables.agent_table(ask(home, ListAgents(nodes, options.filter_agent_status)))
-    health = ask(home, ShowHealth(nodes))
+        return cluster_tables.format_agent_table(
+            call_control_socket(home, ListAgents(nodes, options.filter_agent_status))
+        )
+    health = call_control_socket(home, ShowHealth(nodes))
     if str(options.health).lower() == "more":
-        return cluster_tables.health_full(health)
-    return cluster_tables.health_brief(health)
+        return cluster_tables.format_full_health(health)
+    return cluster_tables.format_brief_health(health)
 
 
-def _complain(text: str) -> int:
+def _print_error(text: str) -> int:
     print(f"ERROR: {text}", file=sys.stderr)
     return 1
 

@@ -23,13 +23,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, call_control_socket, find_home
 from garrison.cluster.rpc.nodes import OwnStatus, ReloadNode, ShowOwnStatus
 from garrison.config.reader import load_agent, load_kind, load_manager
 from garrison.core import version
 from garrison.core.errors import ConfigError, Refused, StoreError
 from garrison.core.log import printable
-from garrison.core.process import exit_text, python_command
+from garrison.core.process import describe_exit_code, python_command
 
 NODE_PARTS = (
     "wazuh-clusterd",
@@ -87,28 +87,28 @@ def main(arguments: Sequence[str] | None = None) -> int:
         "start": start,
         "stop": stop,
         "restart": restart,
-        "reload": reload,
+        "reload": reload_service,
         "status": status,
     }
     if options.action == "info":
-        return info(home, [*options.rest, *unknown], options.json)
+        return print_info(home, [*options.rest, *unknown], options.json)
     if options.action in ("enable", "disable"):
         print("This option is deprecated: every part is switched in etc/ossec.conf.")
         return 0
     if options.action not in actions or unknown:
-        return _usage(home)
+        return _print_usage(home)
     ignores_faults = options.action in ("stop", "status")
     try:
         service = find_service(home)
     except ConfigError as error:
-        found = broken_service(home) if ignores_faults else None
-        if found is None:
-            return _configuration_error(error, options.json)
-        service = found
+        fallback_service = find_service_despite_errors(home) if ignores_faults else None
+        if fallback_service is None:
+            return _print_configuration_error(error, options.json)
+        service = fallback_service
         for fault in error.faults:
             print(fault, file=sys.stderr)
     try:
-        with _lock(home, is_needed=not ignores_faults):
+        with _lock_home(home, is_needed=not ignores_faults):
             return actions[options.action](service, options.json)
     except StoreError as error:
         print(f"ERROR: {error}", file=sys.stderr)
@@ -121,7 +121,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 1
 
 
-def _usage(home: Path) -> int:
+def _print_usage(home: Path) -> int:
     tool = home / "bin/garrison-control"
     print(f"\nUsage: {tool} [-j] {{start|stop|restart|reload|status|info [-v -r -t]}}\n")
     print("    -j    Use JSON output.\n")
@@ -142,7 +142,7 @@ def find_service(home: Path) -> Service:
     return Service(home=home, kind="node", parts=tuple(part for part in NODE_PARTS if part not in disabled))
 
 
-def broken_service(home: Path) -> Service | None:
+def find_service_despite_errors(home: Path) -> Service | None:
     """Return the service of a home with a faulty configuration, so that it can be stopped; None for no home folder."""
     agent = Service(home=home, kind="agent", parts=AGENT_PARTS)
     node = Service(home=home, kind="node", parts=NODE_PARTS)
@@ -154,7 +154,7 @@ def broken_service(home: Path) -> Service | None:
     return agent if (home / "bin/agent-auth").exists() else node
 
 
-def _configuration_error(error: ConfigError, as_json: bool) -> int:
+def _print_configuration_error(error: ConfigError, as_json: bool) -> int:
     if as_json:
         message = "wazuh-clusterd: Configuration error."
         print(json.dumps({"error": 20, "message": message}, separators=(",", ":")))
@@ -170,11 +170,11 @@ def _configuration_error(error: ConfigError, as_json: bool) -> int:
 
 def start(service: Service, as_json: bool) -> int:
     """Start the service in the background and wait until it is ready."""
-    print_line = _printer(as_json)
+    print_line = _make_line_printer(as_json)
     print_line(f"Starting Garrison v{version.GARRISON}...")
     pid = running_pid(service)
     if pid is None:
-        if fault := _launch(service, print_line):
+        if fault := _start_and_wait_until_ready(service, print_line):
             print(f"ERROR: {fault}", file=sys.stderr)
             failed = service.parts[0]
             print_line(f"{failed} did not start correctly. See {service.home}/logs/ossec.log")
@@ -189,7 +189,7 @@ def start(service: Service, as_json: bool) -> int:
 
 def stop(service: Service, as_json: bool) -> int:
     """Stop the service; kill it when it does not end within `STOP_TIMEOUT_S`."""
-    print_line = _printer(as_json)
+    print_line = _make_line_printer(as_json)
     pid = running_pid(service)
     word = "stopped"
     if pid is None:
@@ -198,7 +198,7 @@ def stop(service: Service, as_json: bool) -> int:
     else:
         for part in service.parts:
             print_line(f"Killing {part}...")
-        if not _end(pid):
+        if not _stop_process(pid):
             word = "killed"
             print_line(f"Process {service.kind} couldn't be terminated. It will be killed.")
     with contextlib.suppress(OSError):  # on a read-only disk the file stays; its process no longer exists
@@ -215,9 +215,9 @@ def restart(service: Service, as_json: bool) -> int:
     return start(service, as_json)
 
 
-def reload(service: Service, as_json: bool) -> int:
+def reload_service(service: Service, as_json: bool) -> int:
     """Apply changes of the configuration that need no restart, and list the others."""
-    print_line = _printer(as_json)
+    print_line = _make_line_printer(as_json)
     pid = running_pid(service)
     if pid is None:
         print_line(f"Garrison v{version.GARRISON} is not running")
@@ -229,7 +229,7 @@ def reload(service: Service, as_json: bool) -> int:
         _print_json(as_json, [{"daemon": part, "status": "running"} for part in service.parts])
         return 0
     try:
-        outcome = ask(service.home, ReloadNode(), timeout_s=60.0)
+        outcome = call_control_socket(service.home, ReloadNode(), timeout_s=60.0)
     except (Refused, NotRunning) as error:
         print_line(f"Reload failed: {error}")
         return 1
@@ -250,7 +250,7 @@ def status(service: Service, as_json: bool) -> int:
     runs = dict.fromkeys(service.parts, running_pid(service) is not None)
     if service.kind == "node" and any(runs.values()):
         with contextlib.suppress(NotRunning, Refused):
-            runs = {row.name: row.running for row in ask(service.home, ShowOwnStatus()).parts}
+            runs = {row.name: row.running for row in call_control_socket(service.home, ShowOwnStatus()).parts}
     for part, is_running in runs.items():
         if not as_json:
             print(f"{part} is running..." if is_running else f"{part} not running...")
@@ -271,7 +271,7 @@ def _has_no_logs(service: Service) -> bool:
         return False
 
 
-def info(home: Path, flags: Sequence[str], as_json: bool) -> int:
+def print_info(home: Path, flags: Sequence[str], as_json: bool) -> int:
     """Print version, revision and type in the format that programs read."""
     kind = "agent" if (home / "bin/agent-auth").exists() else "server"
     values = {
@@ -282,7 +282,7 @@ def info(home: Path, flags: Sequence[str], as_json: bool) -> int:
     letters = {"-v": "WAZUH_VERSION", "-r": "WAZUH_REVISION", "-t": "WAZUH_TYPE"}
     if flags and flags[0] not in letters:
         print(f"Invalid flag: {flags[0]}")
-        return _usage(home)
+        return _print_usage(home)
     if as_json:
         _print_json(True, [{name: value} for name, value in values.items()])
     elif flags:
@@ -314,7 +314,7 @@ def _is_zombie(pid: int) -> bool:
         return True
 
 
-def _spawn(service: Service) -> subprocess.Popen[bytes]:
+def _spawn_process(service: Service) -> subprocess.Popen[bytes]:
     service.pid_file.parent.mkdir(parents=True, exist_ok=True)
     logs = service.home / "logs"
     logs.mkdir(parents=True, exist_ok=True)
@@ -333,22 +333,25 @@ def _spawn(service: Service) -> subprocess.Popen[bytes]:
     return process
 
 
-def _launch(service: Service, print_line: Callable[[str], None]) -> str:
+def _start_and_wait_until_ready(service: Service, print_line: Callable[[str], None]) -> str:
     """Start the process and wait until it is ready. Return the reason of a failure, or an empty text."""
     state, output = service.home / AGENT_STATE, service.home / "logs/garrison.out"
     offset = output.stat().st_size if output.exists() else 0
-    process, began_at, began = _spawn(service), time.time(), time.monotonic()
+    process, began_at, began = _spawn_process(service), time.time(), time.monotonic()
     watch = _StartWatch(print_line)
     while time.monotonic() - began < START_TIMEOUT_S:
         if process.poll() is not None:
             service.pid_file.unlink(missing_ok=True)
-            return _last_words(output, offset) or f"the {service.kind} {exit_text(process.returncode)}"
+            return (
+                _read_last_output_lines(output, offset)
+                or f"the {service.kind} {describe_exit_code(process.returncode)}"
+            )
         if service.kind == "agent":
             if state.exists() and state.stat().st_mtime >= began_at - 1:
                 return ""
         else:
             with contextlib.suppress(NotRunning, Refused):
-                status = ask(service.home, ShowOwnStatus(), timeout_s=5.0)
+                status = call_control_socket(service.home, ShowOwnStatus(), timeout_s=5.0)
                 if (outcome := watch.outcome(status, time.monotonic())) is not None:
                     return outcome
         time.sleep(0.05)
@@ -395,7 +398,7 @@ class _StartWatch:
         return None
 
 
-def _last_words(output: Path, offset: int) -> str:
+def _read_last_output_lines(output: Path, offset: int) -> str:
     with output.open("rb") as file:
         file.seek(offset)
         return "\n".join(printable(line.rstrip(), None) for line in deque(file, MAX_REASON_LINES))
@@ -410,7 +413,7 @@ def missing_members_text(members: Sequence[str], waited_s: float) -> str:
     return f"The node runs, and waits for its cluster. {needed}: {names}. Start the others."
 
 
-def _end(pid: int) -> bool:
+def _stop_process(pid: int) -> bool:
     """Stop the process; return False if it had to be killed."""
     os.kill(pid, signal.SIGTERM)
     deadline = time.monotonic() + STOP_TIMEOUT_S
@@ -424,7 +427,7 @@ def _end(pid: int) -> bool:
 
 
 @contextlib.contextmanager
-def _lock(home: Path, *, is_needed: bool) -> Iterator[None]:
+def _lock_home(home: Path, *, is_needed: bool) -> Iterator[None]:
     """Hold the home's lock, so that one control command runs at a time. The lock ends with its process.
 
     Raises `StoreError` if the file cannot be written and `is_needed`; otherwise continues without the lock.
@@ -451,7 +454,7 @@ def _lock(home: Path, *, is_needed: bool) -> Iterator[None]:
         yield
 
 
-def _printer(as_json: bool) -> Callable[[str], None]:
+def _make_line_printer(as_json: bool) -> Callable[[str], None]:
     return (lambda text: None) if as_json else (lambda text: print(text, flush=True))
 
 

@@ -22,10 +22,15 @@ from typing import Any
 from garrison.analysis.compile import compile_program
 from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_folder
-from garrison.cli.ruleset.check_rules import installed_source
+from garrison.cli.ruleset.check_rules import load_installed_ruleset
 from garrison.cli.ruleset.logtest_client import LocalLogTest, LogTestClient, NodeLogTest, NodeUnavailable
 from garrison.cli.ruleset.logtest_jsonl import answer_lines
-from garrison.cli.ruleset.logtest_phases import expected_fields, phases_text, sigma_text, warnings_text
+from garrison.cli.ruleset.logtest_phases import (
+    expected_fields,
+    format_phases,
+    format_sigma_matches,
+    format_warnings,
+)
 from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import find_home
 from garrison.core import version
@@ -73,7 +78,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Return 0 at the end of the input (with -U see `_status`); 1 after printing every error of a faulty ruleset."""
+    """Return 0 at the end of the input (with -U see `_compute_exit_status`); 1 after printing every error of a faulty
+    ruleset."""
     if arguments.shows_version:
         print(f"Wazuh v{version.PROTOCOL} - Garrison v{version.GARRISON}\n\n{LICENSE}")
         return 0
@@ -83,8 +89,8 @@ def run(arguments: argparse.Namespace) -> int:
         return 1
     try:
         if arguments.jsonl:
-            return answer_lines(_program(arguments), sys.stdin.buffer, explains=arguments.explain)
-        client = _client(arguments)
+            return answer_lines(_compile_ruleset(arguments), sys.stdin.buffer, explains=arguments.explain)
+        client = _create_client(arguments)
     except (RuleError, ConfigError) as error:
         for fault in error.faults:
             print(fault, file=sys.stderr)
@@ -92,13 +98,13 @@ def run(arguments: argparse.Namespace) -> int:
     return LogTestPrompt(client, arguments, expected).run(sys.stdin.buffer)
 
 
-def _program(arguments: argparse.Namespace) -> Program:
+def _compile_ruleset(arguments: argparse.Namespace) -> Program:
     if arguments.ruleset:
         return compile_program(load_folder(Path(arguments.ruleset)))
-    return compile_program(installed_source(find_home(arguments.home)))
+    return compile_program(load_installed_ruleset(find_home(arguments.home)))
 
 
-def _client(arguments: argparse.Namespace) -> LogTestClient:
+def _create_client(arguments: argparse.Namespace) -> LogTestClient:
     """Return a client of the running node; without one, a client that loads the same ruleset in this process."""
     if not arguments.ruleset:
         client = NodeLogTest(find_home(arguments.home))
@@ -106,7 +112,7 @@ def _client(arguments: argparse.Namespace) -> LogTestClient:
             return client
         if not arguments.quiet:
             print("(no node runs here: this tool loads the ruleset itself)", file=sys.stderr)
-    return LocalLogTest(_program(arguments))
+    return LocalLogTest(_compile_ruleset(arguments))
 
 
 class LogTestPrompt:
@@ -129,14 +135,14 @@ class LogTestPrompt:
             for line in lines:
                 log = line.rstrip(b"\r\n")
                 if log:
-                    self._test(log)
+                    self._test_log(log)
                     self._prompt()
         except KeyboardInterrupt:
             pass
         except NodeUnavailable:
             self._print(NO_NODE)
         self._end()
-        return self._status()
+        return self._compute_exit_status()
 
     def _print(self, text: str) -> None:
         if not self._arguments.quiet:
@@ -146,12 +152,12 @@ class LogTestPrompt:
         if not self._arguments.quiet:
             print(flush=True)
 
-    def _debug(self, what: str, value: Any) -> None:
+    def _print_debug(self, what: str, value: Any) -> None:
         if self._arguments.debug:
             for line in json.dumps(value, indent=4, ensure_ascii=False).splitlines():
                 self._print(f"{datetime.now():%Y-%m-%d %H:%M:%S} {TOOL}[DEBUG] {what}: {line}")
 
-    def _test(self, log: bytes) -> None:
+    def _test_log(self, log: bytes) -> None:
         options = {}
         if self._arguments.verbose:
             options["rules_debug"] = True
@@ -166,12 +172,12 @@ class LogTestPrompt:
             parameters["token"] = self._token
         if options:
             parameters["options"] = options
-        self._debug("Request", parameters)
+        self._print_debug("Request", parameters)
         reply = self._client.ask("log_processing", parameters)
-        self._debug("Reply", reply)
-        self._show(reply)
+        self._print_debug("Reply", reply)
+        self._print_reply(reply)
 
-    def _show(self, reply: dict[str, Any]) -> None:
+    def _print_reply(self, reply: dict[str, Any]) -> None:
         data = reply.get("data", {})
         code = reply.get("error") or min(data.get("codemsg", 0), 0)
         if code:
@@ -181,11 +187,11 @@ class LogTestPrompt:
         if self._token is not None and data["token"] != self._token:
             self._print(f'New session was created with token "{data["token"]}"')
         self._token = data["token"]
-        if warnings := warnings_text(data.get("messages", [])):
+        if warnings := format_warnings(data.get("messages", [])):
             self._print(warnings)
-        self._print(phases_text(data["output"], alert=data["alert"], debug=data.get("rules_debug")))
+        self._print(format_phases(data["output"], alert=data["alert"], debug=data.get("rules_debug")))
         if "sigma" in data:
-            self._print(sigma_text(data["sigma"]))
+            self._print(format_sigma_matches(data["sigma"]))
         if "explain" in data:
             self._print(
                 "\n**Explanation:\n" + "\n".join(f"\t{line}" if line else "" for line in data["explain"])
@@ -208,7 +214,7 @@ class LogTestPrompt:
             except NodeUnavailable:
                 self._print(NO_NODE)
 
-    def _status(self) -> int:
+    def _compute_exit_status(self) -> int:
         """Return 0 without -U. With -U: the number of empty fields after a match, else 1."""
         if self._wanted is None:
             return 0

@@ -19,7 +19,7 @@ from garrison.cli.terminal.output import run_tool
 from garrison.core import version
 
 
-def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each command
+def _import_subcommand(name: str) -> SubcommandModule:  # noqa: C901  one case for each command
     """Import and return the module of a subcommand."""
     match name:
         case "init":
@@ -194,7 +194,7 @@ HELP = {
     "demo": "show three managers with agents, alerts and failovers",
 }
 SUBCOMMANDS: dict[str, Subcommand] = {
-    name: lazy_subcommand(text, partial(_module, name)) for name, text in HELP.items()
+    name: lazy_subcommand(text, partial(_import_subcommand, name)) for name, text in HELP.items()
 }
 
 

@@ -16,10 +16,10 @@ from pathlib import Path
 
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
 from garrison.cli.terminal.output import run_tool
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, call_control_socket, find_home
 from garrison.cluster.rpc.agents import AddAgent, ListAgents, RemoveAgent, ReplaceAfter, ShowKeyLine
 from garrison.core import version
-from garrison.core.errors import Refused, error_text
+from garrison.core.errors import Refused, format_error
 from garrison.core.rpc import A, Request
 
 TOOL = "manage_agents"
@@ -127,40 +127,40 @@ def _run(options: ManageOptions, home: Path) -> int:
     if refuse_on_worker(TOOL, home):
         return 1
     if options.bulk:
-        return _bulk(options, home)
+        return _add_agents_from_file(options, home)
     if options.list:
-        print(_list_text(home))
+        print(_format_agent_list(home))
         return 0
     if options.extract:
-        return _extract(options, home)
+        return _extract_key(options, home)
     if options.remove:
-        return _remove(options, home)
+        return _remove_agent(options, home)
     if options.ip:
-        return _add(options, home)
-    return _menu(options, home)
+        return _add_agent(options, home)
+    return _run_menu(options, home)
 
 
-def _change(home: Path, request: Request[A]) -> A:
+def _send_change(home: Path, request: Request[A]) -> A:
     """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = ask(home, request)
+    answer = call_control_socket(home, request)
     print_worker_name(TOOL, home)
     return answer
 
 
-def _list_text(home: Path) -> str:
-    agents = [agent for agent in ask(home, ListAgents()) if agent.id != "000"]
+def _format_agent_list(home: Path) -> str:
+    agents = [agent for agent in call_control_socket(home, ListAgents()) if agent.id != "000"]
     if not agents:
         return "\n** No agent available. You need to add one first.\n"
     rows = [f"   ID: {agent.id}, Name: {agent.name}, IP: {agent.ip}\n" for agent in agents]
     return "\nAvailable agents: \n" + "".join(rows)
 
 
-def _extract(options: ManageOptions, home: Path) -> int:
+def _extract_key(options: ManageOptions, home: Path) -> int:
     try:
-        line = ask(home, ShowKeyLine(options.extract.zfill(3))).line
+        line = call_control_socket(home, ShowKeyLine(options.extract.zfill(3))).line
     except Refused:
         text = f"Invalid ID '{options.extract}' given. ID is not present."
-        print(_json_error(70, text) if options.json else f"** {text}")
+        print(_format_json_error(70, text) if options.json else f"** {text}")
         return 1
     key = base64.b64encode(line.encode()).decode()
     if options.json:
@@ -170,7 +170,7 @@ def _extract(options: ManageOptions, home: Path) -> int:
     return 0
 
 
-def _add(options: ManageOptions, home: Path) -> int:
+def _add_agent(options: ManageOptions, home: Path) -> int:
     if not options.json:
         print(BANNER, end="")
         print(
@@ -179,10 +179,12 @@ def _add(options: ManageOptions, home: Path) -> int:
     name = options.name or input("   * A name for the new agent: ")
     force = ReplaceAfter(options.disconnected_s, options.registered_s)
     try:
-        added = _change(home, AddAgent(name, options.ip, force=None if force == ReplaceAfter() else force))
+        added = _send_change(
+            home, AddAgent(name, options.ip, force=None if force == ReplaceAfter() else force)
+        )
     except Refused as error:
         print(
-            _json_error(_JSON_NUMBERS.get(error.code, 76), error.message)
+            _format_json_error(_JSON_NUMBERS.get(error.code, 76), error.message)
             if options.json
             else f"** {error.message}"
         )
@@ -202,17 +204,17 @@ def _add(options: ManageOptions, home: Path) -> int:
     return 0
 
 
-def _remove(options: ManageOptions, home: Path) -> int:
+def _remove_agent(options: ManageOptions, home: Path) -> int:
     identity = options.remove.zfill(3)
     if not options.json:
         print(BANNER, end="")
-        print(_list_text(home))
+        print(_format_agent_list(home))
         print(f"Provide the ID of the agent to be removed (or '\\q' to quit): {options.remove}")
     try:
-        _change(home, RemoveAgent(identity))
+        _send_change(home, RemoveAgent(identity))
     except Refused:
         text = f"Invalid ID '{options.remove}' given. ID is not present"
-        print(_json_error(78, text) if options.json else f"** {text}.")
+        print(_format_json_error(78, text) if options.json else f"** {text}.")
         return 1
     if options.json:
         print('{"error":0,"data":"Agent removed"}', end="")
@@ -221,12 +223,14 @@ def _remove(options: ManageOptions, home: Path) -> int:
     return 0
 
 
-def _bulk(options: ManageOptions, home: Path) -> int:
+def _add_agents_from_file(options: ManageOptions, home: Path) -> int:
     print(f"Bulk load file: {options.bulk}\nOpening: [{options.bulk}]")
     try:
         lines = Path(options.bulk).read_text("utf-8").splitlines()
     except (OSError, UnicodeDecodeError) as error:
-        print(f"** Could not open file {options.bulk}: {error_text(error).removeprefix(f'{options.bulk}: ')}")
+        print(
+            f"** Could not open file {options.bulk}: {format_error(error).removeprefix(f'{options.bulk}: ')}"
+        )
         return 1
     status = 0
     for number, line in enumerate(lines, 1):
@@ -237,7 +241,7 @@ def _bulk(options: ManageOptions, home: Path) -> int:
             print(f"** Syntax error at file {options.bulk}, line {number}: expected IP,NAME")
             return 1
         try:
-            added = _change(home, AddAgent(name.strip(), ip.strip()))
+            added = _send_change(home, AddAgent(name.strip(), ip.strip()))
             print(f"Agent added with ID {added.id}.")
         except Refused as error:
             print(f"** Line {number}: {error.message}")
@@ -245,16 +249,16 @@ def _bulk(options: ManageOptions, home: Path) -> int:
     return status
 
 
-def _menu(options: ManageOptions, home: Path) -> int:
+def _run_menu(options: ManageOptions, home: Path) -> int:
     while True:
         choice = input(BANNER).strip().upper()
         if choice == "Q":
             print("\nmanage_agents: Exiting.")
             return 0
         if choice == "L":
-            print(_list_text(home))
+            print(_format_agent_list(home))
         elif choice == "E":
-            _extract(
+            _extract_key(
                 ManageOptions(
                     extract=input("Provide the ID of the agent to extract the key (or '\\q' to quit): ")
                 ),
@@ -263,27 +267,27 @@ def _menu(options: ManageOptions, home: Path) -> int:
         elif choice == "R":
             chosen = input("Provide the ID of the agent to be removed (or '\\q' to quit): ")
             if chosen != "\\q" and input("Confirm deleting it?(y/n): ").lower() == "y":
-                _remove(ManageOptions(remove=chosen), home)
+                _remove_agent(ManageOptions(remove=chosen), home)
         elif choice == "A":
-            _add_asked(home)
+            _add_agent_interactively(home)
         else:
             print("** Invalid Action ** ")
 
 
-def _add_asked(home: Path) -> None:
+def _add_agent_interactively(home: Path) -> None:
     name = input("   * A name for the new agent: ")
     ip = input("   * The IP Address of the new agent: ")
     if "\\q" in (name, ip) or input("Confirm adding it?(y/n): ").lower() != "y":
         print("Not Adding.")
         return
     try:
-        added = _change(home, AddAgent(name, ip))
+        added = _send_change(home, AddAgent(name, ip))
         print(f"Agent added with ID {added.id}.")
     except Refused as error:
         print(f"** {error.message}")
 
 
-def _json_error(number: int, text: str) -> str:
+def _format_json_error(number: int, text: str) -> str:
     return json.dumps({"error": number, "message": text}, separators=(",", ":"))
 
 

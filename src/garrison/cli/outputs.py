@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 
-from garrison.cli.cluster.status_text import outputs_table
+from garrison.cli.cluster.status_text import format_outputs_table
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option
 from garrison.cluster.control.client import NotRunning, print_json
@@ -48,7 +48,7 @@ def run(options: argparse.Namespace) -> int:
     if options.json:
         print_json({node.name: node.report and node.report.outputs for node in nodes})
         return 0
-    print(outputs_table(nodes) or "No node reports an output.")
+    print(format_outputs_table(nodes) or "No node reports an output.")
     for node in nodes:
         if node.report is None:
             print(f"{node.name}: no answer")

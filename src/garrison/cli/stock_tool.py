@@ -14,7 +14,7 @@ import sys
 from datetime import datetime
 from pathlib import Path
 
-from garrison.cluster.control.client import ask
+from garrison.cluster.control.client import call_control_socket
 from garrison.cluster.rpc.nodes import ShowRole
 
 
@@ -33,7 +33,7 @@ def print_log_line(tool: str, text: str, *, home: Path | None = None, level: str
 
 def refuse_on_worker(tool: str, home: Path) -> bool:
     """Return True on a worker of a single master, after printing the refusal with the master's address."""
-    role = ask(home, ShowRole())
+    role = call_control_socket(home, ShowRole())
     if role.type != "worker" or role.candidates > 1:
         return False
     print_log_line(
@@ -47,7 +47,7 @@ def refuse_on_worker(tool: str, home: Path) -> bool:
 
 def print_worker_name(tool: str, home: Path) -> None:
     """After a change, print this node's name to standard error if it is a worker."""
-    role = ask(home, ShowRole())
+    role = call_control_socket(home, ShowRole())
     if role.type == "worker":
         text = f"Node '{role.node}' carried this out; the master is at {role.master_address}."
         print_log_line(tool, text, level="INFO")

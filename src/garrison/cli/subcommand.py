@@ -82,7 +82,7 @@ class CommandParser(argparse.ArgumentParser):
     ) -> tuple[Any, list[str]]:
         self.load()
         words = list(sys.argv[1:] if args is None else args)
-        if subcommands_of(self):
+        if list_subcommands(self):
             first = 0
             while first < len(words) and words[first].startswith("--"):  # such as --home and its value
                 first += 1 if "=" in words[first] else 2
@@ -92,7 +92,7 @@ class CommandParser(argparse.ArgumentParser):
                 self.exit(2, self.format_help())
         options, unknown = super().parse_known_args(words, namespace)
         if unknown:
-            hint = _suggestion(
+            hint = _format_suggestion(
                 unknown[0].partition("=")[0], {name: name for name in self._option_string_actions}
             )
             self.error(f"unrecognized arguments: {' '.join(unknown)}{hint}")
@@ -103,37 +103,37 @@ class CommandParser(argparse.ArgumentParser):
             known = {name: name for name in action.choices}
             if isinstance(cluster := action.choices.get("cluster"), CommandParser):
                 cluster.load()
-                names = (child.prog.rpartition(" ")[2] for child in subcommands_of(cluster))
+                names = (child.prog.rpartition(" ")[2] for child in list_subcommands(cluster))
                 known = {name: f"cluster {name}" for name in names} | known
-            hint = _suggestion(value, known) or f"; choose from {', '.join(action.choices)}"
+            hint = _format_suggestion(value, known) or f"; choose from {', '.join(action.choices)}"
             self.exit(2, f"{self.prog}: error: invalid choice: {value!r}{hint}\n")
         super()._check_value(action, value)
 
 
-def _suggestion(word: str, known: Mapping[str, str]) -> str:
+def _format_suggestion(word: str, known: Mapping[str, str]) -> str:
     """Return a question with the value of the most similar key; empty when none is similar."""
     from difflib import get_close_matches
 
-    return "".join(f"; did you mean '{known[each]}'?" for each in get_close_matches(word, known, 1, 0.7))
+    return "".join(f"; did you mean '{known[match]}'?" for match in get_close_matches(word, known, 1, 0.7))
 
 
-def subcommands_of(parser: argparse.ArgumentParser) -> dict[argparse.ArgumentParser, str]:
+def list_subcommands(parser: argparse.ArgumentParser) -> dict[argparse.ArgumentParser, str]:
     """Return the parser of each direct subcommand with its line of help. argparse has no public way to list them."""
     return {
-        action.choices[each.dest]: each.help or ""
+        action.choices[choice.dest]: choice.help or ""
         for action in parser._actions
         if isinstance(action, argparse._SubParsersAction)
-        for each in action._choices_actions
+        for choice in action._choices_actions
     }
 
 
-def all_parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
+def walk_parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
     """Yield the parser and all below it, parents first, each with its options. This imports every command."""
     if isinstance(parser, CommandParser):
         parser.load()
     yield parser
-    for child in subcommands_of(parser):
-        yield from all_parsers(child)
+    for child in list_subcommands(parser):
+        yield from walk_parsers(child)
 
 
 def add_subcommands(

@@ -22,7 +22,7 @@ from garrison.cluster.rpc.agents import (
     ReplaceAfter,
     ShowAgent,
     ShowKeyLine,
-    agent_id,
+    normalize_agent_id,
 )
 from garrison.config.model import ForceConfig
 from garrison.coordination.dispatcher import handler
@@ -44,33 +44,33 @@ class AgentCommands:
         self._deps = deps
 
     @handler
-    async def _agents(self, request: ListAgents) -> Sequence[ListedAgent]:
+    async def _list_agents(self, request: ListAgents) -> Sequence[ListedAgent]:
         deps = self._deps
         nodes, states = request.nodes, request.statuses
         if nodes:
             live_nodes(deps, nodes)
-        rows = [self._manager_row()]
+        rows = [self._build_manager_row()]
         for number, agent in enumerate(deps.registry.agents(), 1):
             rows.append(answers.agent_row(agent, deps.status_table.get(agent.id)))
             if number % MAX_ROWS_AT_ONCE == 0:
                 await asyncio.sleep(0)
-        return answers.wanted(rows, nodes, states)
+        return answers.filter_agents(rows, nodes, states)
 
-    def _manager_row(self) -> ListedAgent:
+    def _build_manager_row(self) -> ListedAgent:
         deps = self._deps
         return answers.manager_row(deps.host_name, version.PROTOCOL, deps.link.node_name)
 
     @handler
-    async def _agent(self, request: ShowAgent) -> AgentDetails:
-        identity = agent_id(request.id)
+    async def _show_agent(self, request: ShowAgent) -> AgentDetails:
+        identity = normalize_agent_id(request.id)
         if identity == answers.MANAGER_ID:
-            return AgentDetails(*astuple(self._manager_row()))
+            return AgentDetails(*astuple(self._build_manager_row()))
         agent, status = self._deps.agent(identity), self._deps.status_table.get(identity)
         return answers.agent_details(agent, status, is_synced=self._deps.has_present_files(agent))
 
     @handler
-    async def _agent_line(self, request: ShowKeyLine) -> KeyLine:
-        return KeyLine(self._deps.agent(agent_id(request.id)).entry.line())
+    async def _show_key_line(self, request: ShowKeyLine) -> KeyLine:
+        return KeyLine(self._deps.agent(normalize_agent_id(request.id)).entry.line())
 
     @handler
     async def _add_agent(self, request: AddAgent) -> AddedAgent:
@@ -90,7 +90,7 @@ class AgentCommands:
             ip=ip,
             id=identity.zfill(3) if identity else None,
             key=request.key or None,
-            force=_force(request.force, self._deps.config.auth.force),
+            force=_resolve_force_config(request.force, self._deps.config.auth.force),
             reserved_name=self._deps.host_name,
         )
         agent = await self._deps.registry.enroll(order)
@@ -98,11 +98,13 @@ class AgentCommands:
 
     @handler
     async def _remove_agent(self, request: RemoveAgent) -> Acknowledged:
-        await self._deps.registry.remove(agent_id(request.id), request.purge or self._deps.config.auth.purge)
+        await self._deps.registry.remove(
+            normalize_agent_id(request.id), request.purge or self._deps.config.auth.purge
+        )
         return Acknowledged()
 
 
-def _force(given: ReplaceAfter | None, configured: ForceConfig) -> ForceConfig:
+def _resolve_force_config(given: ReplaceAfter | None, configured: ForceConfig) -> ForceConfig:
     """Return when a new agent may replace an old one: never without `given`."""
     if given is None:
         return replace(configured, enabled=False)

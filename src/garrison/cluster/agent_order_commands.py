@@ -30,7 +30,7 @@ from garrison.cluster.rpc.agents import (
     SentToAgents,
     ShowAgentTraffic,
     ShowOwnAgentTraffic,
-    agent_id,
+    normalize_agent_id,
 )
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import Refused
@@ -55,36 +55,38 @@ class AgentOrderCommands:
 
     @handler
     async def _restart_agent(self, request: RestartAgents) -> OrderOutcome:
-        return await self._order(request, control.encode_execd(RESTART))
+        return await self._send_command(request, control.encode_execd(RESTART))
 
     @handler
     async def _scan_agent(self, request: ScanAgents) -> OrderOutcome:
-        return await self._order(request, control.SYSCHECK_RESTART)
+        return await self._send_command(request, control.SYSCHECK_RESTART)
 
     @handler
     async def _reconnect_agent(self, request: ReconnectAgents) -> OrderOutcome:
-        return await self._order(request, control.FORCE_RECONNECT)
+        return await self._send_command(request, control.FORCE_RECONNECT)
 
     @handler
-    async def _respond(self, request: BlockAddress) -> OrderOutcome:
+    async def _block_address(self, request: BlockAddress) -> OrderOutcome:
         name, ip = request.response, request.ip
-        if name not in await self._response_names():
+        if name not in await self._list_active_response_names():
             raise Refused("Selected active response does not exist.", 1655)
-        message = _response(name, {"name": "", "module": ""}, [], {"data": {"srcip": ip}})
-        return await self._order(request, control.encode_execd(message))
+        message = _encode_active_response(name, {"name": "", "module": ""}, [], {"data": {"srcip": ip}})
+        return await self._send_command(request, control.encode_execd(message))
 
     @handler
-    async def _order_response(self, request: OrderResponse) -> OrderOutcome:
+    async def _run_active_response(self, request: OrderResponse) -> OrderOutcome:
         name, words, alert = request.response, request.arguments, request.alert
-        if not name.startswith("!") and name not in await self._response_names():
+        if not name.startswith("!") and name not in await self._list_active_response_names():
             raise Refused("Command used is not defined in the configuration", 1652)
-        message = _response(name, {"name": self._deps.link.node_name, "module": "api"}, words, alert)
+        message = _encode_active_response(
+            name, {"name": self._deps.link.node_name, "module": "api"}, words, alert
+        )
         if len(message) > MAX_RESPONSE_BYTES:
             raise Refused("the response with its arguments is too long for an agent", 1000)
-        return await self._order(request, control.encode_execd(message))
+        return await self._send_command(request, control.encode_execd(message))
 
     @handler
-    async def _responses(self, request: ListResponses) -> Sequence[ListedResponse]:
+    async def _list_active_responses(self, request: ListResponses) -> Sequence[ListedResponse]:
         path = self._deps.home.ar_conf
         rows = []
         for line in path.read_text("utf-8", "replace").splitlines() if path.is_file() else []:
@@ -93,15 +95,19 @@ class AgentOrderCommands:
                 rows.append(ListedResponse(words[0], words[1]))
         return rows
 
-    async def _response_names(self) -> set[str]:
-        return {each.name for each in await self._responses(ListResponses())}
+    async def _list_active_response_names(self) -> set[str]:
+        return {response.name for response in await self._list_active_responses(ListResponses())}
 
-    async def _order(self, request: OrderToAgents, message: bytes) -> OrderOutcome:
+    async def _send_command(self, request: OrderToAgents, message: bytes) -> OrderOutcome:
         deps, is_for_all = self._deps, request.ids is None and request.id == "all"
         if request.ids is not None:
-            agents = [agent for each in request.ids if (agent := deps.registry.agent(agent_id(each)))]
+            agents = [
+                agent
+                for identity in request.ids
+                if (agent := deps.registry.agent(normalize_agent_id(identity)))
+            ]
         else:
-            agents = deps.registry.agents() if is_for_all else [deps.agent(agent_id(request.id))]
+            agents = deps.registry.agents() if is_for_all else [deps.agent(normalize_agent_id(request.id))]
         live = [agent for agent in agents if (status := deps.status_table.get(agent.id)) and status.is_live]
         sent = await self._delivery.send((agent.id for agent in live), message)
         return OrderOutcome(
@@ -114,12 +120,12 @@ class AgentOrderCommands:
         return await self._delivery.send_controls(request)
 
     @handler
-    async def _request_agent(self, asked: AskAgent) -> RelayedReply:
-        identity = agent_id(asked.id)
+    async def _relay_agent_request(self, asked: AskAgent) -> RelayedReply:
+        identity = normalize_agent_id(asked.id)
         request = AskOwnAgent(identity, asked.target, asked.payload)
-        return await self._deps.dispatcher.ask(self._node_of(identity), request)
+        return await self._deps.dispatcher.ask(self._find_serving_node(identity), request)
 
-    def _node_of(self, identity: str) -> str:
+    def _find_serving_node(self, identity: str) -> str:
         self._deps.agent(identity)
         status = self._deps.status_table.get(identity)
         if status is None or not status.is_live or not status.node:
@@ -127,14 +133,16 @@ class AgentOrderCommands:
         return status.node
 
     @handler
-    async def _traffic(self, request: ShowAgentTraffic) -> AgentTraffic:
-        identity = agent_id(request.id)
-        return await self._deps.dispatcher.ask(self._node_of(identity), ShowOwnAgentTraffic(identity))
+    async def _show_traffic(self, request: ShowAgentTraffic) -> AgentTraffic:
+        identity = normalize_agent_id(request.id)
+        return await self._deps.dispatcher.ask(
+            self._find_serving_node(identity), ShowOwnAgentTraffic(identity)
+        )
 
     @handler
-    async def _own_traffic(self, request: ShowOwnAgentTraffic) -> AgentTraffic:
+    async def _show_local_traffic(self, request: ShowOwnAgentTraffic) -> AgentTraffic:
         agents = self._deps.agents
-        if agents is None or (traffic := await agents.traffic(agent_id(request.id))) is None:
+        if agents is None or (traffic := await agents.traffic(normalize_agent_id(request.id))) is None:
             raise Refused("Agent is not active", 1707)
         return traffic
 
@@ -143,17 +151,19 @@ class AgentOrderCommands:
         if not request.target.isidentifier() or self._deps.agents is None:
             raise Refused("not a module of an agent", 1000)
         answer = await self._deps.agents.send_request(
-            agent_id(request.id), request.target, request.payload.encode()
+            normalize_agent_id(request.id), request.target, request.payload.encode()
         )
         return RelayedReply(answer.decode("utf-8", "replace"))
 
     @handler
-    async def _release(self, request: ReleaseAgent) -> ReleaseOutcome:
+    async def _release_agent(self, request: ReleaseAgent) -> ReleaseOutcome:
         agents = self._deps.agents
-        return ReleaseOutcome(agents is None or await agents.release_agent(agent_id(request.id)))
+        return ReleaseOutcome(agents is None or await agents.release_agent(normalize_agent_id(request.id)))
 
 
-def _response(name: str, origin: Mapping[str, str], words: Sequence[str], alert: Mapping[str, Any]) -> bytes:
+def _encode_active_response(
+    name: str, origin: Mapping[str, str], words: Sequence[str], alert: Mapping[str, Any]
+) -> bytes:
     message = {
         "version": 1,
         "origin": origin,

@@ -72,50 +72,56 @@ def agent_row(agent: Agent, status: AgentStatus | None) -> ListedAgent:
 
 def agent_details(agent: Agent, status: AgentStatus | None, *, is_synced: bool) -> AgentDetails:
     """Return all known details of one agent."""
-    found = status or AgentStatus(id=agent.id)
+    known_status = status or AgentStatus(id=agent.id)
     return AgentDetails(
         **asdict(agent_row(agent, status)),
-        os=found.uname,
-        config_sum=found.config_sum,
-        merged_sum=found.merged_sum,
-        last_keep_alive=int(found.last_keepalive) or None,
+        os=known_status.uname,
+        config_sum=known_status.config_sum,
+        merged_sum=known_status.merged_sum,
+        last_keep_alive=int(known_status.last_keepalive) or None,
         groups=list(agent.groups),
         synced=is_synced,
     )
 
 
-def wanted(rows: Iterable[ListedAgent], nodes: Sequence[str], statuses: Sequence[str]) -> list[ListedAgent]:
+def filter_agents(
+    rows: Iterable[ListedAgent], nodes: Sequence[str], statuses: Sequence[str]
+) -> list[ListedAgent]:
     """Return the rows on one of `nodes` with one of `statuses`. An empty filter accepts all rows."""
     return [
         row for row in rows if (not nodes or row.node in nodes) and (not statuses or row.status in statuses)
     ]
 
 
-def _iso(at: datetime) -> str:
+def _format_iso_time(at: datetime) -> str:
     """Return `2026-11-25T01:52:05.124616Z`."""
     return at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
-def _period(begin: datetime | None, end: datetime | None, *files: int) -> SyncPeriod | None:
+def _build_sync_period(begin: datetime | None, end: datetime | None, *files: int) -> SyncPeriod | None:
     if begin is None or end is None:
         return None
-    return SyncPeriod(_iso(begin), _iso(end), (end - begin).total_seconds(), *files)
+    return SyncPeriod(_format_iso_time(begin), _format_iso_time(end), (end - begin).total_seconds(), *files)
 
 
 def file_health(report: RoundReport) -> FileHealth:
     """Return this node's last rounds over the shared files."""
     return FileHealth(
-        _period(report.checked_from, report.checked_to),
-        _period(report.synced_from, report.synced_to, report.updated, report.created, report.deleted),
+        _build_sync_period(report.checked_from, report.checked_to),
+        _build_sync_period(
+            report.synced_from, report.synced_to, report.updated, report.created, report.deleted
+        ),
     )
 
 
-def health_of(node_info: NodeInfo, holder: str | None, files: FileHealth | None, agents: int) -> NodeHealth:
+def build_node_health(
+    node_info: NodeInfo, holder: str | None, files: FileHealth | None, agents: int
+) -> NodeHealth:
     """Return the health of a node. `files` is its answer; a node without an answer shows no agents."""
     seen = node_info.refreshed_at
     return NodeHealth(
         **asdict(node_row(node_info, holder)),
         **asdict(files or FileHealth()),
         active_agents=agents if files is not None else 0,
-        last_keep_alive=_iso(datetime.fromtimestamp(seen, UTC)) if seen else None,
+        last_keep_alive=_format_iso_time(datetime.fromtimestamp(seen, UTC)) if seen else None,
     )

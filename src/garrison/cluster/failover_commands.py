@@ -47,34 +47,34 @@ class FailoverCommands:
         self._clock = clock
 
     @handler
-    async def _failover(self, request: ShowFailover) -> FailoverReport:
+    async def _build_failover_report(self, request: ShowFailover) -> FailoverReport:
         unknown: dict[str, str] = {}
         parts = await asyncio.gather(
-            _within("terms", self._run(ListTerms()), unknown),
-            _within("drains", self._drained(), unknown),
-            _within("balance", self._spread(), unknown),
-            _within("events", self._events(), unknown),
+            _await_report_part("terms", self._run(ListTerms()), unknown),
+            _await_report_part("drains", self._list_drained_nodes(), unknown),
+            _await_report_part("balance", self._fetch_balance_report(), unknown),
+            _await_report_part("events", self._list_node_events(), unknown),
         )
         return FailoverReport(self._clock.now().timestamp(), self._deps.lease.holder(), *parts, unknown)
 
-    async def _drained(self) -> list[ListedDrain]:
+    async def _list_drained_nodes(self) -> list[ListedDrain]:
         marks = sorted(self._deps.drains.all().items())
         live = [node for node, _ in marks if self._deps.presence.is_live(node)]
         progress, _ = await self._deps.dispatcher.call_all(live, ShowOwnDrain())
         return [ListedDrain(node, mark.at, mark.forced, progress.get(node)) for node, mark in marks]
 
-    async def _spread(self) -> BalanceReport:
+    async def _fetch_balance_report(self) -> BalanceReport:
         if self._deps.lease.holder() is None:
             raise Refused("the cluster has no master now", 3023)
         plan, progress = await asyncio.gather(self._run(Rebalance(dry_run=True)), self._run(ShowRebalance()))
-        return balance_of(plan, progress)
+        return build_balance_report(plan, progress)
 
-    async def _events(self) -> list[AuditEntry]:
-        found = await self._run(ListChanges())
-        return [each for each in found if each.kind in NODE_KINDS][:MAX_EVENTS]
+    async def _list_node_events(self) -> list[AuditEntry]:
+        changes = await self._run(ListChanges())
+        return [change for change in changes if change.kind in NODE_KINDS][:MAX_EVENTS]
 
 
-async def _within(name: str, part: Awaitable[A], unknown: dict[str, str]) -> A | None:
+async def _await_report_part(name: str, part: Awaitable[A], unknown: dict[str, str]) -> A | None:
     """Return the answer of the part. After an error or a timeout, return None and put the reason into `unknown`."""
     try:
         async with asyncio.timeout(PART_WITHIN_S):
@@ -86,7 +86,7 @@ async def _within(name: str, part: Awaitable[A], unknown: dict[str, str]) -> A |
     return None
 
 
-def balance_of(plan: RebalancePreview, progress: RebalanceProgress) -> BalanceReport:
+def build_balance_report(plan: RebalancePreview, progress: RebalanceProgress) -> BalanceReport:
     """Return the load of each node, and the number of agents that it should give away."""
     return BalanceReport(
         is_on=plan.automatic,

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from garrison.cluster import answers
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.rpc.agents import agent_id
+from garrison.cluster.rpc.agents import normalize_agent_id
 from garrison.cluster.rpc.groups import (
     AddGroup,
     AssignedGroups,
@@ -41,53 +41,53 @@ class GroupCommands:
     def __init__(self, deps: CommandDependencies) -> None:
         self._deps = deps
         for kind in (AddGroup, RemoveGroup):
-            deps.dispatcher.add_arrival(kind, self._until_here)
+            deps.dispatcher.add_replication_wait(kind, self._wait_for_local_sync)
 
-    async def _until_here(self, request: AddGroup | RemoveGroup) -> None:
+    async def _wait_for_local_sync(self, request: AddGroup | RemoveGroup) -> None:
         path, is_added = f"etc/shared/{request.group}/agent.conf", isinstance(request, AddGroup)
-        await self._deps.shared.until_here(path, lambda digest: bool(digest) == is_added)
+        await self._deps.shared.wait_for_file(path, lambda digest: bool(digest) == is_added)
 
     @handler
-    async def _groups(self, request: ListGroups) -> Sequence[ListedGroup]:
-        members = [_groups_of(agent) for agent in self._deps.registry.agents()]
+    async def _list_groups(self, request: ListGroups) -> Sequence[ListedGroup]:
+        members = [_get_effective_groups(agent) for agent in self._deps.registry.agents()]
         return [
             ListedGroup(name, sum(name in groups for groups in members))
             for name in self._deps.shared.groups()
         ]
 
     @handler
-    async def _group_members(self, request: ListMemberships) -> Sequence[GroupMember]:
-        return [_member(agent) for agent in self._deps.registry.agents()]
+    async def _list_memberships(self, request: ListMemberships) -> Sequence[GroupMember]:
+        return [_to_group_member(agent) for agent in self._deps.registry.agents()]
 
-    def _existing(self, group: str) -> str:
+    def _require_group(self, group: str) -> str:
         if not self._deps.shared.group_exists(group):
             raise Refused("The group does not exist", 1710)
         return group
 
     @handler
-    async def _group_agents(self, request: ListGroupAgents) -> Sequence[GroupMember]:
-        group = self._existing(request.group)
+    async def _list_group_agents(self, request: ListGroupAgents) -> Sequence[GroupMember]:
+        group = self._require_group(request.group)
         agents = self._deps.registry.agents()
-        return [_member(agent) for agent in agents if group in _groups_of(agent)]
+        return [_to_group_member(agent) for agent in agents if group in _get_effective_groups(agent)]
 
     @handler
-    async def _group_files(self, request: ListGroupFiles) -> Sequence[SentFile]:
-        files = self._deps.shared.group_store.files_of(self._existing(request.group))
+    async def _list_group_files(self, request: ListGroupFiles) -> Sequence[SentFile]:
+        files = self._deps.shared.group_store.files_of(self._require_group(request.group))
         return [SentFile(name, md5) for name, md5 in files]
 
     @handler
     async def _group_left_out(self, request: ListLeftOutFiles) -> Sequence[LeftOutFile]:
-        left_out = self._deps.shared.group_store.left_out_of(self._existing(request.group))
+        left_out = self._deps.shared.group_store.left_out_of(self._require_group(request.group))
         return [LeftOutFile(name, why) for name, why in left_out]
 
     @handler
-    async def _group_synced(self, request: ShowGroupSync) -> GroupSync:
-        identity = agent_id(request.id)
+    async def _show_group_sync(self, request: ShowGroupSync) -> GroupSync:
+        identity = normalize_agent_id(request.id)
         return GroupSync(self._deps.has_present_files(self._deps.agent(identity)))
 
     @handler
-    async def _agent_groups(self, request: ShowMembership) -> GroupMember:
-        return _member(self._deps.agent(agent_id(request.id)))
+    async def _show_membership(self, request: ShowMembership) -> GroupMember:
+        return _to_group_member(self._deps.agent(normalize_agent_id(request.id)))
 
     @handler
     async def _add_group(self, request: AddGroup) -> Acknowledged:
@@ -100,16 +100,18 @@ class GroupCommands:
         await self._deps.shared.changes.remove_group(group)
         for agent in self._deps.registry.agents():
             if group in agent.groups:
-                await self._deps.registry.change_groups(agent.id, lambda before: _without(before, (group,)))
+                await self._deps.registry.change_groups(
+                    agent.id, lambda before: _remove_groups(before, (group,))
+                )
         return Acknowledged()
 
     @handler
     async def _assign_group(self, request: AssignGroup) -> AssignedGroups:
-        identity = agent_id(request.id)
+        identity = normalize_agent_id(request.id)
         if identity == answers.MANAGER_ID:
             raise Refused("Action not available for Manager (agent 000)", 1703)
         self._deps.agent(identity)
-        group, is_alone = self._existing(request.group), request.replace
+        group, is_alone = self._require_group(request.group), request.replace
 
         def change(groups: tuple[str, ...]) -> tuple[str, ...]:
             before = groups or (DEFAULT_GROUP,)
@@ -125,7 +127,7 @@ class GroupCommands:
 
     @handler
     async def _unassign_group(self, request: UnassignGroup) -> UnassignedGroups:
-        identity = agent_id(request.id)
+        identity = normalize_agent_id(request.id)
         self._deps.agent(identity)
         group = request.group or None
         removed: tuple[str, ...] = ()
@@ -136,21 +138,21 @@ class GroupCommands:
             if group is not None and group not in before:
                 raise Refused("Error removing agent from group", 1734)
             removed = before if group is None else (group,)
-            return _without(before, removed)
+            return _remove_groups(before, removed)
 
         await self._deps.registry.change_groups(identity, change)
         return UnassignedGroups(removed)
 
 
-def _member(agent: Agent) -> GroupMember:
-    return GroupMember(agent.id, agent.name, _groups_of(agent))
+def _to_group_member(agent: Agent) -> GroupMember:
+    return GroupMember(agent.id, agent.name, _get_effective_groups(agent))
 
 
-def _groups_of(agent: Agent) -> tuple[str, ...]:
+def _get_effective_groups(agent: Agent) -> tuple[str, ...]:
     """Return the agent's groups. An agent without groups belongs to `default` from its first keepalive on."""
     return agent.groups or (DEFAULT_GROUP,)
 
 
-def _without(groups: tuple[str, ...], removed: tuple[str, ...]) -> tuple[str, ...]:
+def _remove_groups(groups: tuple[str, ...], removed: tuple[str, ...]) -> tuple[str, ...]:
     """Return the remaining groups; `default` when none remains."""
     return tuple(name for name in groups if name not in removed) or (DEFAULT_GROUP,)

@@ -36,28 +36,28 @@ class LeadershipCommands:
         )
 
     @handler
-    async def _terms(self, request: ListTerms) -> Sequence[MasterTerm]:
+    async def _list_terms(self, request: ListTerms) -> Sequence[MasterTerm]:
         return await read_terms(self._deps.link)
 
     @handler
-    async def _hand_over(self, request: HandOverLease) -> MasterChange:
+    async def _transfer_lease(self, request: HandOverLease) -> MasterChange:
         former = self._require_lease()
         meant = request.former or former
         if meant != former:
             return MasterChange(meant, former)
-        others = [name for name in self._candidates() if name != former]
+        others = [name for name in self._list_candidates() if name != former]
         if not others:
             raise Refused(
                 f"{former} is the only candidate that is alive: no other node with "
                 "<node_type>master</node_type> could take over",
                 3013,
             )
-        chosen = membership.successor(others, self._deps.drains.all())
+        chosen = membership.choose_successor(others, self._deps.drains.all())
         if chosen is None:
             await self._deps.lease.step_down()
         else:
-            await self._deps.lease.hand_to(chosen)
-        return await self._new_master(former)
+            await self._deps.lease.offer_to(chosen)
+        return await self._wait_for_new_master(former)
 
     @handler
     async def _promote(self, request: PromoteNode) -> MasterChange:
@@ -67,21 +67,21 @@ class LeadershipCommands:
         if not self._deps.presence.is_live(node):
             known = ", ".join(sorted(node_info.name for node_info in self._deps.presence.nodes()))
             raise Refused(f"Node {node!r} is not alive: these are: {known}", 1730)
-        if node not in self._candidates():
+        if node not in self._list_candidates():
             raise Refused(
                 f"{node} is a worker: only a node with <node_type>master</node_type> may be the master", 3013
             )
-        await self._deps.lease.hand_to(node)
-        return await self._new_master(former)
+        await self._deps.lease.offer_to(node)
+        return await self._wait_for_new_master(former)
 
     def _require_lease(self) -> str:
         self._deps.dispatcher.require_master()
         return self._deps.link.node_name
 
-    def _candidates(self) -> list[str]:
+    def _list_candidates(self) -> list[str]:
         return [node_info.name for node_info in self._deps.presence.nodes() if node_info.type == "master"]
 
-    async def _new_master(self, former: str) -> MasterChange:
+    async def _wait_for_new_master(self, former: str) -> MasterChange:
         lease, until = self._deps.lease, self._clock.monotonic() + HAND_OVER_WITHIN_S
         while self._clock.monotonic() < until:
             if (holder := lease.holder()) not in (None, former):

@@ -34,7 +34,7 @@ class NodeCommands:
         self._deps = deps
 
     @handler
-    async def _role(self, request: ShowRole) -> NodeRole:
+    async def _show_role(self, request: ShowRole) -> NodeRole:
         deps = self._deps
         holder = deps.lease.holder()
         name = deps.link.node_name
@@ -48,7 +48,7 @@ class NodeCommands:
         )
 
     @handler
-    async def _status(self, request: ShowOwnStatus) -> OwnStatus:
+    async def _show_status(self, request: ShowOwnStatus) -> OwnStatus:
         return self._deps.status()
 
     @handler
@@ -56,30 +56,32 @@ class NodeCommands:
         return await self._deps.reload()
 
     @handler
-    async def _nodes(self, request: ListNodes) -> Sequence[ListedNode]:
+    async def _list_nodes(self, request: ListNodes) -> Sequence[ListedNode]:
         holder = self._deps.lease.holder()
-        return [answers.node_row(each, holder) for each in live_nodes(self._deps, request.names)]
+        return [answers.node_row(node, holder) for node in live_nodes(self._deps, request.names)]
 
     @handler
-    async def _balanced_nodes(self, request: ListBalancedNodes) -> Sequence[BalancedNode]:
+    async def _list_balancer_backends(self, request: ListBalancedNodes) -> Sequence[BalancedNode]:
         drained = self._deps.drains.all()
         rows = [answers.balanced_node(node, drained, node.closed) for node in self._deps.presence.nodes()]
         rows += [answers.balanced_node(node, drained, None) for node in self._deps.known_nodes.absent()]
         return sorted(rows, key=lambda row: row.name)
 
     @handler
-    async def _health(self, request: ShowHealth) -> HealthReport:
+    async def _show_health(self, request: ShowHealth) -> HealthReport:
         deps = self._deps
         nodes, holder = live_nodes(deps, request.nodes), deps.lease.holder()
         files, _ = await deps.dispatcher.call_all((node.name for node in nodes), ShowFileHealth())
         reports = [
-            answers.health_of(node, holder, files.get(node.name), deps.status_table.live_on(node.name))
+            answers.build_node_health(
+                node, holder, files.get(node.name), deps.status_table.count_active_on(node.name)
+            )
             for node in nodes
         ]
         return HealthReport(deps.config.cluster.name, reports)
 
     @handler
-    async def _own_health(self, request: ShowFileHealth) -> FileHealth:
+    async def _show_local_file_health(self, request: ShowFileHealth) -> FileHealth:
         return answers.file_health(self._deps.shared.report)
 
 

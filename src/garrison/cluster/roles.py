@@ -32,7 +32,7 @@ def master_address(node_infos: Sequence[NodeInfo], holder: str | None, configure
     return configured[0] if configured else "undefined"
 
 
-def successor(candidates: Sequence[str], drained: Collection[str]) -> str | None:
+def choose_successor(candidates: Sequence[str], drained: Collection[str]) -> str | None:
     """Return the candidate that shall become master after a step-down; None when any candidate may.
 
     A drained node is about to be stopped, so as master it would have to hand over again.

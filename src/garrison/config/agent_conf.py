@@ -21,9 +21,9 @@ from garrison.config.model import AgentConfig, InternalOptions, LabelConfig
 from garrison.config.options import (
     read_sections,
 )
-from garrison.config.protected import refused_commands
+from garrison.config.protected import check_commands_allowed
 from garrison.config.sections import agent as agent_sections
-from garrison.config.sections.log_pattern import BadPattern, LogPattern, slow_line
+from garrison.config.sections.log_pattern import BadPattern, LogPattern, find_slow_line
 from garrison.config.sections.manager import read_labels
 from garrison.config.sections.reading import Diagnostics, Section
 from garrison.config.sections.scans import is_scan_section, with_scan_section
@@ -73,24 +73,25 @@ class ForbiddenCommands(InvalidAgentConf):
     """The file is valid, but it has commands that the API's configuration does not allow."""
 
 
-def matches(pattern: str, text: str) -> bool:
+def matches_pattern(pattern: str, text: str) -> bool:
     """True when `pattern` matches `text`; a pattern that is too long matches nothing."""
     if len(pattern.encode()) > MAX_PATTERN_BYTES:
         return False
     negated = pattern.startswith("!")
-    lowered = _lower(text)
-    found = any(
-        _alternative(part, lowered) for part in _lower(pattern[1:] if negated else pattern).split("|")
+    lowered = _lowercase_ascii(text)
+    is_match = any(
+        _matches_alternative(part, lowered)
+        for part in _lowercase_ascii(pattern[1:] if negated else pattern).split("|")
     )
-    return found != negated
+    return is_match != negated
 
 
-def _lower(text: str) -> str:
+def _lowercase_ascii(text: str) -> str:
     """ASCII letters in lower case; other letters stay, as in stock agents."""
     return text.translate(_LOWER)
 
 
-def _alternative(part: str, text: str) -> bool:
+def _matches_alternative(part: str, text: str) -> bool:
     at_start = part.startswith("^")
     part = part[1:] if at_start else part
     at_end = part.endswith("$")
@@ -104,30 +105,30 @@ def _alternative(part: str, text: str) -> bool:
     return part in text
 
 
-def apply(
+def apply_agent_conf(
     config: AgentConfig, text: str, identity: AgentIdentity, path: str
 ) -> tuple[AgentConfig, tuple[Diagnostic, ...]]:
     """`config` with the options in `text` for this agent, and warnings. Raises `InvalidAgentConf` for errors."""
-    return _apply(config, text, identity, path)
+    return _apply_blocks(config, text, identity, path)
 
 
 def check(text: str, path: str, commands: Mapping[str, Any] | None = None) -> tuple[Diagnostic, ...]:
     """The warnings of all blocks of the file. Raises `InvalidAgentConf` for errors.
 
-    `commands` are the rules for commands of the API's configuration; see `protected.refused_commands`.
+    `commands` are the rules for commands of the API's configuration; see `protected.check_commands_allowed`.
     """
-    warnings = _apply(
+    warnings = _apply_blocks(
         AgentConfig(internal=InternalOptions(logcollector_remote_commands=1)), text, None, path
     )[1]
     sections = [section for block in decode_xml(text, path).children for section in block.children]
-    if wrong := _wrong_patterns(sections, path):
+    if wrong := _find_invalid_patterns(sections, path):
         raise InvalidAgentConf("localfile", wrong)
-    if refused := refused_commands(sections, path, commands or {}):
+    if refused := check_commands_allowed(sections, path, commands or {}):
         raise ForbiddenCommands("localfile", refused)
     return warnings
 
 
-def _wrong_patterns(sections: Iterable[XmlElement], path: str) -> list[Diagnostic]:
+def _find_invalid_patterns(sections: Iterable[XmlElement], path: str) -> list[Diagnostic]:
     """Errors for the patterns of log sources that are invalid or can block stock agents."""
     elements = (
         element
@@ -135,7 +136,7 @@ def _wrong_patterns(sections: Iterable[XmlElement], path: str) -> list[Diagnosti
         for element in (section.children if section.name == "localfile" else ())
         if _is_pcre2(element)
     )
-    faults = (_pattern_fault(element, path) for element in elements)
+    faults = (_check_pattern(element, path) for element in elements)
     return list(islice((fault for fault in faults if fault is not None), MAX_WRONG_PATTERNS))
 
 
@@ -146,21 +147,21 @@ def _is_pcre2(element: XmlElement) -> bool:
     return element.name in ("multiline_regex", "filter")
 
 
-def _pattern_fault(element: XmlElement, path: str) -> Diagnostic | None:
+def _check_pattern(element: XmlElement, path: str) -> Diagnostic | None:
     try:
         LogPattern(element.text)
     except BadPattern as error:
-        found = f"<{element.name}> has an invalid pattern: {error}"
-        return Diagnostic(path=path, line=element.line, found=found, expected="expected a PCRE2 expression")
-    line = slow_line(element.text)
+        message = f"<{element.name}> has an invalid pattern: {error}"
+        return Diagnostic(path=path, line=element.line, found=message, expected="expected a PCRE2 expression")
+    line = find_slow_line(element.text)
     if not line:
         return None
-    found = f"the pattern of <{element.name}> can block an agent with lines such as '{line}...'"
+    message = f"the pattern of <{element.name}> can block an agent with lines such as '{line}...'"
     expected = "avoid a repetition inside of another one, such as (a+)+"
-    return Diagnostic(path=path, line=element.line, found=found, expected=expected)
+    return Diagnostic(path=path, line=element.line, found=message, expected=expected)
 
 
-def _apply(
+def _apply_blocks(
     config: AgentConfig, text: str, identity: AgentIdentity | None, path: str
 ) -> tuple[AgentConfig, tuple[Diagnostic, ...]]:
     faults = Diagnostics(path)
@@ -170,21 +171,21 @@ def _apply(
         raise InvalidAgentConf(SECTIONS[0], list(error.faults)) from error
     wrong: set[str] = set()
     if document.text:
-        found = "the file has text outside of <agent_config>"
-        faults.warn(1, found, "remove the text, or put it into a comment")
+        message = "the file has text outside of <agent_config>"
+        faults.warn(1, message, "remove the text, or put it into a comment")
     for root in document.children:
         if root.name != "agent_config":
-            found = f"invalid element in the configuration: '{printable(root.name, 60)}'"
-            faults.add(root.line, found, "expected <agent_config>")
+            message = f"invalid element in the configuration: '{printable(root.name, 60)}'"
+            faults.add(root.line, message, "expected <agent_config>")
             wrong.add(SECTIONS[0])
-        elif _is_for(root, identity, faults):
+        elif _block_matches_agent(root, identity, faults):
             config = _with_block(config, root, faults, wrong)
     if wrong:
         raise InvalidAgentConf(min(wrong, key=SECTIONS.index), faults.all)
     return config, faults.warnings
 
 
-def _is_for(block: XmlElement, identity: AgentIdentity | None, faults: Diagnostics) -> bool:
+def _block_matches_agent(block: XmlElement, identity: AgentIdentity | None, faults: Diagnostics) -> bool:
     """True when all attributes match the agent. Every block matches the `identity` None."""
     subjects: dict[str, str] = {}
     if identity is not None:
@@ -193,12 +194,12 @@ def _is_for(block: XmlElement, identity: AgentIdentity | None, faults: Diagnosti
     for name, pattern in block.attributes.items():
         if name not in _ATTRIBUTES:
             shown = printable(name, 60)
-            found = f"unknown attribute '{shown}' of <agent_config>"
-            faults.warn(block.line, found, f"use only {', '.join(_ATTRIBUTES)}")
+            message = f"unknown attribute '{shown}' of <agent_config>"
+            faults.warn(block.line, message, f"use only {', '.join(_ATTRIBUTES)}")
         elif len(pattern.encode()) > MAX_PATTERN_BYTES:
-            found = f"the pattern of attribute '{name}' is too long, so it matches no agent"
-            faults.warn(block.line, found, f"use at most {MAX_PATTERN_BYTES} bytes")
-        if name in subjects and not matches(pattern, subjects[name]):
+            message = f"the pattern of attribute '{name}' is too long, so it matches no agent"
+            faults.warn(block.line, message, f"use at most {MAX_PATTERN_BYTES} bytes")
+        if name in subjects and not matches_pattern(pattern, subjects[name]):
             is_for = False
     return is_for
 
@@ -206,8 +207,8 @@ def _is_for(block: XmlElement, identity: AgentIdentity | None, faults: Diagnosti
 def _with_block(config: AgentConfig, block: XmlElement, faults: Diagnostics, wrong: set[str]) -> AgentConfig:
     """`config` with the block's sections; the names of those with errors go into `wrong`."""
     if block.text:
-        found = "<agent_config> has text outside of its sections"
-        faults.warn(block.line, found, "remove the text, or put it into a comment")
+        message = "<agent_config> has text outside of its sections"
+        faults.warn(block.line, message, "remove the text, or put it into a comment")
     for element in block.children:
         before = faults.error_count
         config = _with_section(config, Section(element, faults))
@@ -221,7 +222,7 @@ def _with_section(config: AgentConfig, section: Section) -> AgentConfig:
     if name == "localfile":
         return _with_localfile(config, section)
     if name == "labels":
-        return replace(config, labels=_joined(config.labels, read_labels([section])))
+        return replace(config, labels=_merge_labels(config.labels, read_labels([section])))
     if name == "client_buffer":
         return replace(config, client_buffer=read_sections([section], config.client_buffer))
     if name == "client":
@@ -233,8 +234,8 @@ def _with_section(config: AgentConfig, section: Section) -> AgentConfig:
     if name in AGENT_SECTIONS:
         section.faults.warn(line, f"section <{name}> has no effect", "this agent does not have the module")
     else:
-        found = f"invalid element in the configuration: '{printable(name, 60)}'"
-        section.faults.add(line, found, f"<agent_config> allows only {', '.join(SECTIONS)}")
+        message = f"invalid element in the configuration: '{printable(name, 60)}'"
+        section.faults.add(line, message, f"<agent_config> allows only {', '.join(SECTIONS)}")
     return config
 
 
@@ -242,14 +243,14 @@ def _with_localfile(config: AgentConfig, section: Section) -> AgentConfig:
     localfile = agent_sections.read_localfile(section)
     if localfile is None:
         return config
-    has_command = bool(refused_commands([section.element], section.faults.path, NO_COMMANDS))
+    has_command = bool(check_commands_allowed([section.element], section.faults.path, NO_COMMANDS))
     if has_command and not config.internal.logcollector_remote_commands:
-        found = "the command is not run, because this agent accepts none from agent.conf"
+        message = "the command is not run, because this agent accepts none from agent.conf"
         expected = "to allow them, set logcollector.remote_commands=1 in its etc/local_internal_options.conf"
-        section.faults.warn(section.element.line, found, expected)
+        section.faults.warn(section.element.line, message, expected)
         return config
     return replace(config, localfiles=(*config.localfiles, localfile))
 
 
-def _joined(before: tuple[LabelConfig, ...], after: tuple[LabelConfig, ...]) -> tuple[LabelConfig, ...]:
+def _merge_labels(before: tuple[LabelConfig, ...], after: tuple[LabelConfig, ...]) -> tuple[LabelConfig, ...]:
     return tuple({label.key: label for label in (*before, *after)}.values())

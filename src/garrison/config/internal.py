@@ -15,7 +15,7 @@ from garrison.config.model import InternalOptions
 from garrison.config.options import (
     declared_fields,
 )
-from garrison.config.sections.reading import Diagnostics, whole
+from garrison.config.sections.reading import Diagnostics, parse_whole_number
 from garrison.core.log import printable
 
 LOCAL_FILE = "local_internal_options.conf"
@@ -58,7 +58,7 @@ UNUSED = {
 """Options without effect, whose range is checked. They tune parts of stock managers that Garrison does not have."""
 
 
-def override(
+def override_options(
     options: InternalOptions, text: str, faults: Diagnostics, *, warns_unused: bool = False
 ) -> InternalOptions:
     """`options` with the values in `text`. `warns_unused` adds warnings about options without effect."""
@@ -72,10 +72,10 @@ def override(
             faults.add(number, "the line is not an option", "write component.option=number")
         elif name in TABLE or name in ALIASES:
             field, minimum, maximum = TABLE[ALIASES.get(name, name)]
-            changes[field] = _number(name, value, (minimum, maximum), number, faults)
+            changes[field] = _parse_bounded_number(name, value, (minimum, maximum), number, faults)
         else:
             if name in UNUSED:
-                _number(name, value, UNUSED[name], number, faults)
+                _parse_bounded_number(name, value, UNUSED[name], number, faults)
             if warns_unused:
                 faults.warn(number, f"{name} has no effect", "Garrison does not use it")
     changes = {field: value for field, value in changes.items() if value is not None}
@@ -86,8 +86,10 @@ def override(
     return changed
 
 
-def _number(name: str, text: str, bounds: tuple[int, int], line: int, faults: Diagnostics) -> int | None:
-    number = whole(text)
+def _parse_bounded_number(
+    name: str, text: str, bounds: tuple[int, int], line: int, faults: Diagnostics
+) -> int | None:
+    number = parse_whole_number(text)
     if number is None or not bounds[0] <= number <= bounds[1]:
         expected = f"expected a whole number from {bounds[0]} to {bounds[1]}"
         faults.add(line, f"invalid value for {name}: '{printable(text, 60)}'", expected)

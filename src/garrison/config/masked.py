@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from garrison.config import xml_json
-from garrison.config.settings import shown_value
+from garrison.config.settings import redact_value
 from garrison.config.xml import decode_xml
 from garrison.core.errors import Refused
 
 
 def masked_configuration(text: str) -> str:
     """The text with its secrets masked. Raises `Refused` when a secret is written in a way that cannot be masked."""
-    found = xml_json.masked(text)
-    for leaf in decode_xml(found, "").leaves():
-        if shown_value(leaf.name, leaf.text) != leaf.text:
+    masked_text = xml_json.mask_secrets(text)
+    for leaf in decode_xml(masked_text, "").leaves():
+        if redact_value(leaf.name, leaf.text) != leaf.text:
             raise Refused(
                 "only users who may change this file can read it, because its secrets cannot be masked", 4000
             )
-    return found
+    return masked_text

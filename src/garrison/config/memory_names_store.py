@@ -41,7 +41,7 @@ def memory_paths(home: Home, folder: Path = SHARED_MEMORY) -> MemoryPaths:
 
 def renew_memory_names(home: Home, entropy: Entropy, folder: Path = SHARED_MEMORY) -> None:
     """Choose new names at the start of a node, unless its last run left files."""
-    if any(map(_is_own, memory_paths(home, folder))):
+    if any(map(_is_owned_by_current_user, memory_paths(home, folder))):
         return
     try:
         home.queue.mkdir(exist_ok=True)
@@ -50,7 +50,7 @@ def renew_memory_names(home: Home, entropy: Entropy, folder: Path = SHARED_MEMOR
         log.warning("This node keeps its former names in %s: %s", folder, error)
 
 
-def _is_own(path: Path) -> bool:
+def _is_owned_by_current_user(path: Path) -> bool:
     try:
         return path.lstat().st_uid == os.geteuid()
     except OSError:

@@ -22,6 +22,6 @@ def with_nodes(text: str, nodes: Sequence[str]) -> str:
     lists = list(_NODES.finditer(shown, clusters[-1].start(), clusters[-1].end())) if clusters else []
     if len(lists) != 1:
         raise Refused(f"the last <cluster> must have one <nodes>, but it has {len(lists)}", 1000)
-    found, indent = lists[0], lists[0][1]
+    match, indent = lists[0], lists[0][1]
     entries = "".join(f"{indent}  <node>{node}</node>\n" for node in nodes)
-    return f"{text[: found.start()]}{indent}<nodes>\n{entries}{indent}</nodes>{text[found.end() :]}"
+    return f"{text[: match.start()]}{indent}<nodes>\n{entries}{indent}</nodes>{text[match.end() :]}"

@@ -12,7 +12,7 @@ from pathlib import PurePath
 from typing import Generic, Literal, TypeVar
 
 from garrison.config import unused
-from garrison.config.internal import LOCAL_FILE, override
+from garrison.config.internal import LOCAL_FILE, override_options
 from garrison.config.model import (
     AgentConfig,
     AlertsConfig,
@@ -33,7 +33,7 @@ from garrison.config.sections.cluster import read_cluster
 from garrison.config.sections.feeds import read_feeds
 from garrison.config.sections.history import read_history
 from garrison.config.sections.reading import Diagnostics, Section, warn_attributes
-from garrison.config.sections.response import read_agent_responding, read_responding
+from garrison.config.sections.response import read_active_responses, read_agent_responding
 from garrison.config.sections.scans import ScansConfig, is_scan_section, with_scan_section
 from garrison.config.xml import XmlElement, decode_xml
 from garrison.core.errors import ConfigError, Diagnostic
@@ -57,7 +57,7 @@ class Parsed(Generic[T]):
     options: int = 0
 
 
-def kind_of(text: str, path: str) -> Kind:
+def detect_config_kind(text: str, path: str) -> Kind:
     """The kind of a configuration file. Raises `ConfigError` for invalid XML.
 
     An `ossec.conf` with `<client>` and without a section of managers belongs to an agent.
@@ -81,7 +81,7 @@ def parse_manager(
     """
     faults = Diagnostics(path)
     sections = _Sections(decode_xml(text, path), faults)
-    layers = [_layer(each) for each in pushed]
+    layers = [_parse_layer(pushed_layer) for pushed_layer in pushed]
 
     def take(name: str) -> list[Section]:
         return sections.take(name) + [section for layer in layers for section in layer.take(name)]
@@ -94,8 +94,8 @@ def parse_manager(
         auth = manager_sections.read_auth_over(section, auth)
     _check_listeners(list(zip(remote_sections, remotes, strict=True)), auth_sections, auth, faults)
     globals_ = take("global")
-    responding = read_responding(take("command"), take("active-response"), globals_)
-    options = _internal(internal, faults)
+    responding = read_active_responses(take("command"), take("active-response"), globals_)
+    options = _parse_internal_options(internal, faults)
     outputs = read_outputs(take, options)  # before `read_global`, which reports the options that nobody read
     global_ = manager_sections.read_global(globals_)
     config = ManagerConfig(
@@ -112,14 +112,14 @@ def parse_manager(
         rule_test=manager_sections.read_rule_test(take("rule_test")),
         responding=responding,
         internal=options,
-        unread_sources=(*unused.unread_sources(sections.untaken()), *_closed_listeners(remotes)),
+        unread_sources=(*unused.find_unsupported_sources(sections.untaken()), *_closed_listeners(remotes)),
     )
     sections.finish()
     for layer in layers:
         layer.finish()
         faults.include(layer.faults)
     config = replace(config, not_honored=tuple(dict.fromkeys(faults.not_honored)))
-    return _parsed(config, faults, sections.options)
+    return _finish_parsing(config, faults, sections.options)
 
 
 def _without_taken_protocols(remotes: Sequence[RemoteConfig]) -> tuple[RemoteConfig, ...]:
@@ -146,7 +146,7 @@ def _closed_listeners(remotes: Sequence[RemoteConfig]) -> list[str]:
     ]
 
 
-def _layer(pushed: PushedLayer) -> _Sections:
+def _parse_layer(pushed: PushedLayer) -> _Sections:
     faults = Diagnostics(pushed.origin)
     document = decode_xml(pushed.text, pushed.origin)
     report_forbidden(pushed, document, faults)
@@ -165,8 +165,8 @@ def _check_listeners(
     secure = [(section, remote) for section, remote in remotes if remote.connection == "secure"]
     for section, _ in secure[1:]:
         line = section.element.line
-        found = "a second <remote> has <connection>secure</connection>"
-        faults.add(line, found, "use one for agents; all others must be for syslog")
+        message = "a second <remote> has <connection>secure</connection>"
+        faults.add(line, message, "use one for agents; all others must be for syslog")
     listens = auth_sections and not auth.disabled and auth.remote_enrollment
     for _, remote in secure[:1]:
         same_place = remote.local_ip == auth.local_ip or not remote.local_ip or not auth.local_ip
@@ -178,7 +178,7 @@ def _check_listeners(
 def parse_agent(
     text: str, path: str = "etc/ossec.conf", internal: Mapping[str, str] | None = None
 ) -> Parsed[AgentConfig]:
-    """An agent's own configuration, without the options of its groups (`agent_conf.apply`)."""
+    """An agent's own configuration, without the options of its groups (`agent_conf.apply_agent_conf`)."""
     faults = Diagnostics(path)
     sections = _Sections(decode_xml(text, path), faults)
     localfiles = [agent_sections.read_localfile(section) for section in sections.take("localfile")]
@@ -192,10 +192,10 @@ def parse_agent(
         client_buffer=read_sections(sections.take("client_buffer"), ClientBufferConfig()),
         labels=manager_sections.read_labels(sections.take("labels")),
         localfiles=tuple(localfile for localfile in localfiles if localfile is not None),
-        internal=_internal(internal, faults),
+        internal=_parse_internal_options(internal, faults),
     )
     sections.finish()
-    return _parsed(config, faults, sections.options)
+    return _finish_parsing(config, faults, sections.options)
 
 
 class _Sections:
@@ -222,8 +222,8 @@ class _Sections:
     def _add_root(self, root: XmlElement) -> None:
         warn_attributes(root, (), self._faults)
         if root.text:
-            found = f"<{ROOT}> has text outside of its sections"
-            self._faults.warn(root.line, found, "remove the text, or put it into a comment")
+            message = f"<{ROOT}> has text outside of its sections"
+            self._faults.warn(root.line, message, "remove the text, or put it into a comment")
         self._sections += [Section(child, self._faults) for child in root.children]
 
     def take(self, name: str) -> list[Section]:
@@ -249,20 +249,20 @@ class _Sections:
                 shown = unused.section_title(element)
                 self._faults.warn(element.line, f"section {shown} has no effect", "Garrison does not use it")
             else:
-                found = f"invalid element in the configuration: '{printable(element.name, 60)}'"
-                self._faults.add(element.line, found, f"<{ROOT}> allows only {known}")
+                message = f"invalid element in the configuration: '{printable(element.name, 60)}'"
+                self._faults.add(element.line, message, f"<{ROOT}> allows only {known}")
 
 
-def _internal(texts: Mapping[str, str] | None, faults: Diagnostics) -> InternalOptions:
+def _parse_internal_options(texts: Mapping[str, str] | None, faults: Diagnostics) -> InternalOptions:
     options = InternalOptions()
     for path, text in (texts or {}).items():
         own = Diagnostics(path)
-        options = override(options, text, own, warns_unused=PurePath(path).name == LOCAL_FILE)
+        options = override_options(options, text, own, warns_unused=PurePath(path).name == LOCAL_FILE)
         faults.include(own)
     return options
 
 
-def _parsed(config: T, faults: Diagnostics, options: int) -> Parsed[T]:
+def _finish_parsing(config: T, faults: Diagnostics, options: int) -> Parsed[T]:
     if faults.errors:
         raise ConfigError(sorted(faults.all, key=lambda fault: (fault.path, fault.line)))
     return Parsed(config=config, warnings=faults.warnings, options=options)

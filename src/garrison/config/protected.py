@@ -69,36 +69,38 @@ _EXCEPTIONS = "upload_configuration.remote_commands.%s.exceptions"
 
 def protected_values(sections: Iterable[XmlElement]) -> frozenset[tuple[str, str]]:
     """(option, value) of all protected options in `sections`."""
-    return frozenset((option, _value(element)) for option, element in _options(sections))
+    return frozenset(
+        (option, _option_value(element)) for option, element in _find_protected_options(sections)
+    )
 
 
-def refused_settings(
+def check_protected_settings(
     sections: Iterable[XmlElement], path: str, home: str = "", known: Collection[tuple[str, str]] = ()
 ) -> list[Diagnostic]:
     """Errors for options that name a program, a path outside of the folder `home`, or another cluster.
 
     `known` values may stay, because the node's own file has them already. Without `home` a path must be relative.
     """
-    found = []
-    for option, element in _options(sections):
-        value = _value(element)
-        is_allowed = option in PATHS and _is_inside(value, home)
+    diagnostics = []
+    for option, element in _find_protected_options(sections):
+        value = _option_value(element)
+        is_allowed = option in PATHS and _is_inside_home(value, home)
         if value and not is_allowed and (option, value) not in known:
             section, *_, name = option.split("/")
             has_secret = option in {*MEMBERSHIP, BUCKET, MESSAGE_URL}
             shown = "" if has_secret else f": {printable(value, _SHOWN_CHARS)}"
-            found.append(
+            diagnostics.append(
                 Diagnostic(
                     path=path,
                     line=element.line,
-                    found=f"<{name}> of <{section}> names {_named_by(option)}{shown}",
+                    found=f"<{name}> of <{section}> names {_describe_option_target(option)}{shown}",
                     expected="only etc/ossec.conf on the node's own disk can set it",
                 )
             )
-    return found
+    return diagnostics
 
 
-def _named_by(option: str) -> str:
+def _describe_option_target(option: str) -> str:
     if option == MESSAGE_URL:
         return "a file of the host, such as a template or a key"
     if option == BUCKET:
@@ -108,11 +110,13 @@ def _named_by(option: str) -> str:
     return "a program" if option in PROGRAMS else "a path outside of the home folder"
 
 
-def _value(element: XmlElement) -> str:
+def _option_value(element: XmlElement) -> str:
     return element.text or ",".join(child.text for child in element.children)
 
 
-def _options(elements: Iterable[XmlElement], parent: str = "") -> Iterator[tuple[str, XmlElement]]:
+def _find_protected_options(
+    elements: Iterable[XmlElement], parent: str = ""
+) -> Iterator[tuple[str, XmlElement]]:
     for element in elements:
         option = parent + element.name
         if option == "global/smtp_server" and "/" not in element.text:
@@ -121,8 +125,10 @@ def _options(elements: Iterable[XmlElement], parent: str = "") -> Iterator[tuple
             yield from ((MESSAGE_URL, url) for url in element.named("hook_url") if _names_a_file(url.text))
         if option in _PROTECTED:
             yield option, element
-        elif element.children and any(each.startswith(f"{option}/") for each in _PROTECTED):
-            yield from _options(element.children, f"{option}/")
+        elif element.children and any(
+            protected_option.startswith(f"{option}/") for protected_option in _PROTECTED
+        ):
+            yield from _find_protected_options(element.children, f"{option}/")
 
 
 def _names_a_file(url: str) -> bool:
@@ -131,20 +137,22 @@ def _names_a_file(url: str) -> bool:
     return any(_FILE_PARAMETER.search(text) or _LOCAL_SERVICE.search(text) for text in spellings)
 
 
-def _is_inside(path: str, home: str) -> bool:
+def _is_inside_home(path: str, home: str) -> bool:
     parts = PurePosixPath(path)
     if ".." in parts.parts or "\0" in path:
         return False
     return not parts.is_absolute() or (bool(home) and parts.is_relative_to(home))
 
 
-def refused_commands(sections: Iterable[XmlElement], path: str, rules: Mapping[str, Any]) -> list[Diagnostic]:
+def check_commands_allowed(
+    sections: Iterable[XmlElement], path: str, rules: Mapping[str, Any]
+) -> list[Diagnostic]:
     """Errors for the commands that `rules` do not allow.
 
     The rules are those of api.yaml: `{"localfile": {"allow": false, "exceptions": ["df -P"]}, "wodle_command": ...}`.
     Upper and lower case count alike, because some agents may read them so.
     """
-    found = []
+    diagnostics = []
     for section in sections:
         name = section.name.lower()
         is_wodle = name == "wodle" and section.attributes.get("name", "").strip().lower() == "command"
@@ -154,7 +162,7 @@ def refused_commands(sections: Iterable[XmlElement], path: str, rules: Mapping[s
             continue
         for element in section.children:
             if element.name.lower() == "command" and element.text not in rule.get("exceptions", ()):
-                found.append(
+                diagnostics.append(
                     Diagnostic(
                         path=path,
                         line=element.line,
@@ -162,4 +170,4 @@ def refused_commands(sections: Iterable[XmlElement], path: str, rules: Mapping[s
                         expected=f"to allow it, add it to {_EXCEPTIONS % kind} in api.yaml",
                     )
                 )
-    return found
+    return diagnostics

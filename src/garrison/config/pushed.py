@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from garrison.config.protected import refused_settings
+from garrison.config.protected import check_protected_settings
 from garrison.config.sections.reading import Diagnostics
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
@@ -41,7 +41,7 @@ class PushedLayer:
     origin: str
 
 
-def origin_of(number: int, node: str = "") -> str:
+def format_origin(number: int, node: str = "") -> str:
     """The origin of a version for messages; 0 stands for a text without a version."""
     return f"pushed {f'v{number}' if number else '(new)'}{f' for {node}' if node else ''}"
 
@@ -59,7 +59,7 @@ def report_forbidden(layer: PushedLayer, document: XmlElement, faults: Diagnosti
     """Add an error for everything that cannot be pushed."""
     if len(layer.text.encode("utf-8", "surrogatepass")) > MAX_BYTES:
         faults.add(0, "the text is too long", f"at most {MAX_BYTES} bytes are allowed")
-    for line, name in _secrets(layer.text):
+    for line, name in _find_secret_options(layer.text):
         faults.add(line, f"<{printable(name, 60)}> is a secret", _NO_SECRET)
     sections = sections_of(document)
     if not sections:
@@ -69,22 +69,22 @@ def report_forbidden(layer: PushedLayer, document: XmlElement, faults: Diagnosti
             faults.add(section.line, f"<{printable(section.name, 60)}> cannot be pushed", _EXPECTED)
         elif section.name == "auth":
             _check_auth(section, faults)
-    for fault in refused_settings(sections, faults.path):
+    for fault in check_protected_settings(sections, faults.path):
         faults.add(fault.line, fault.found, fault.expected)
 
 
 def _check_auth(section: XmlElement, faults: Diagnostics) -> None:
     for option in section.children:
         if option.name not in AUTH_OPTIONS:
-            found = (
+            message = (
                 f"<{printable(option.name, 60)}> of <auth> cannot be pushed, because it belongs to one node"
             )
             faults.add(
-                option.line, found, f"only these options of <auth> can be pushed: {', '.join(AUTH_OPTIONS)}"
+                option.line, message, f"only these options of <auth> can be pushed: {', '.join(AUTH_OPTIONS)}"
             )
 
 
-def _secrets(text: str) -> Iterator[tuple[int, str]]:
+def _find_secret_options(text: str) -> Iterator[tuple[int, str]]:
     """Line and name of options that hold secrets. Comments count too, because the history keeps them."""
     for match in _TAG.finditer(text):
         if is_secret(match[1]):

@@ -13,8 +13,8 @@ from typing import Generic, TypeVar
 
 from garrison.config.home import Home
 from garrison.config.model import AgentConfig, ManagerConfig
-from garrison.config.parse import Kind, Parsed, kind_of, parse_agent, parse_manager
-from garrison.config.pushed import PushedLayer, origin_of
+from garrison.config.parse import Kind, Parsed, detect_config_kind, parse_agent, parse_manager
+from garrison.config.pushed import PushedLayer, format_origin
 from garrison.config.xml import MAX_BYTES
 from garrison.core.errors import ConfigError, Diagnostic
 
@@ -45,20 +45,20 @@ class Loaded(Generic[T]):
 
 def load_manager(home: Path | Home) -> Loaded[ManagerConfig]:
     """The configuration of the node in `home`. Raises `ConfigError` with all errors."""
-    place = _home(home)
+    place = _to_home(home)
     return load_candidate(place, load_layers(place))
 
 
 def load_layers(home: Home) -> tuple[PushedLayer, ...]:
     """The pushed texts on this disk, the common one first. Their origins name the version, if it is known."""
     number = load_pushed_number(home)
-    found = []
+    layers = []
     paths = ((home.pushed_conf, ""), (home.pushed_own_conf, "this node"))
     for (path, node), text in zip(paths, texts_on_disk(home), strict=True):
         if text.strip():
-            origin = origin_of(number, node) if number else str(path.relative_to(home.root))
-            found.append(PushedLayer(text, origin))
-    return tuple(found)
+            origin = format_origin(number, node) if number else str(path.relative_to(home.root))
+            layers.append(PushedLayer(text, origin))
+    return tuple(layers)
 
 
 def load_pushed_number(home: Home) -> int:
@@ -74,7 +74,8 @@ def load_pushed_number(home: Home) -> int:
 def texts_on_disk(home: Home) -> tuple[str, str]:
     """The pushed texts: the one for all nodes, and the one for this node."""
     common, own = (
-        _read(path)[0] if path.is_file() else "" for path in (home.pushed_conf, home.pushed_own_conf)
+        _read_text_and_digest(path)[0] if path.is_file() else ""
+        for path in (home.pushed_conf, home.pushed_own_conf)
     )
     return common, own
 
@@ -89,57 +90,59 @@ def load_candidate(home: Home, layers: Sequence[PushedLayer]) -> Loaded[ManagerC
 
     Pushed texts with errors are ignored, and `refused` lists the errors.
     """
-    own, digest = _read(home.conf)
-    internal, path = _internal(home), str(home.conf)
+    own, digest = _read_text_and_digest(home.conf)
+    internal, path = _read_internal_options(home), str(home.conf)
     if not layers:
-        return _loaded(parse_manager(own, path, internal), digest, (path, *internal))
+        return _to_loaded(parse_manager(own, path, internal), digest, (path, *internal))
     known = digest_of_texts([digest, *(layer.text for layer in layers)])
     try:
         parsed = parse_manager(own, path, internal, layers)
-        return _loaded(parsed, known, (path, *(layer.origin for layer in layers), *internal))
+        return _to_loaded(parsed, known, (path, *(layer.origin for layer in layers), *internal))
     except ConfigError as error:
         faults = tuple(fault for fault in error.faults if not fault.is_warning)
     parsed = parse_manager(own, path, internal)  # raises for errors in the node's own text
-    return replace(_loaded(parsed, known, (path, *internal)), refused=tuple(map(str, faults[:MAX_REFUSALS])))
+    return replace(
+        _to_loaded(parsed, known, (path, *internal)), refused=tuple(map(str, faults[:MAX_REFUSALS]))
+    )
 
 
 def load_agent(home: Path | Home) -> Loaded[AgentConfig]:
     """The agent's own configuration in `home`, without the options of its groups."""
-    place = _home(home)
-    text, digest = _read(place.conf)
-    internal = _internal(place)
-    return _loaded(parse_agent(text, str(place.conf), internal), digest, (str(place.conf), *internal))
+    place = _to_home(home)
+    text, digest = _read_text_and_digest(place.conf)
+    internal = _read_internal_options(place)
+    return _to_loaded(parse_agent(text, str(place.conf), internal), digest, (str(place.conf), *internal))
 
 
 def load_kind(home: Path | Home) -> Kind:
     """The kind of `etc/ossec.conf` in `home`: for a manager or for an agent."""
-    conf = _home(home).conf
-    return kind_of(_read(conf)[0], str(conf))
+    conf = _to_home(home).conf
+    return detect_config_kind(_read_text_and_digest(conf)[0], str(conf))
 
 
 def load_text(path: Path) -> str:
     """The text of a configuration file. Raises `ConfigError` for one that is unreadable, too large or not UTF-8."""
-    return _read(path)[0]
+    return _read_text_and_digest(path)[0]
 
 
-def _home(home: Path | Home) -> Home:
+def _to_home(home: Path | Home) -> Home:
     return home if isinstance(home, Home) else Home(Path(home))
 
 
-def _loaded(parsed: Parsed[T], digest: str, files: tuple[str, ...]) -> Loaded[T]:
+def _to_loaded(parsed: Parsed[T], digest: str, files: tuple[str, ...]) -> Loaded[T]:
     return Loaded(
         config=parsed.config, warnings=parsed.warnings, digest=digest, files=files, options=parsed.options
     )
 
 
-def _internal(home: Home) -> dict[str, str]:
+def _read_internal_options(home: Home) -> dict[str, str]:
     files = (home.internal_options, home.local_internal_options)
-    return {str(path): _read(path)[0] for path in files if path.is_file()}
+    return {str(path): _read_text_and_digest(path)[0] for path in files if path.is_file()}
 
 
-def _read(path: Path) -> tuple[str, str]:
+def _read_text_and_digest(path: Path) -> tuple[str, str]:
     try:
-        content = _bounded(path)
+        content = _read_regular_file(path)
         return _COMMENT.sub(_as_utf8, content).decode(), hashlib.sha256(content).hexdigest()
     except UnicodeDecodeError as error:
         line = error.object[: error.start].count(b"\n") + 1
@@ -148,8 +151,8 @@ def _read(path: Path) -> tuple[str, str]:
         )
         raise ConfigError([fault]) from error
     except OSError as error:
-        found = f"the file cannot be read: {error.strerror or error}"
-        fault = Diagnostic(path=str(path), line=0, found=found, expected="")
+        message = f"the file cannot be read: {error.strerror or error}"
+        fault = Diagnostic(path=str(path), line=0, found=message, expected="")
         raise ConfigError([fault]) from error
 
 
@@ -158,7 +161,7 @@ def _as_utf8(comment: re.Match[bytes]) -> bytes:
     return comment[0].decode("utf-8", "replace").encode()
 
 
-def _bounded(path: Path) -> bytes:
+def _read_regular_file(path: Path) -> bytes:
     """The content of a regular file. Others are refused, because a device or a pipe may never end."""
     if path.exists() and not path.is_file():
         raise OSError(errno.EINVAL, "Not a regular file")

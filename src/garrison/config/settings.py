@@ -94,7 +94,7 @@ def _masked_url(url: re.Match[str]) -> str:
     return f"://{MASK * bool(at)}{at}{host}{f'/{MASK}' if any(rest) else '/' * len(rest)}"
 
 
-def shown_value(name: str, text: str) -> str:
+def redact_value(name: str, text: str) -> str:
     """The value of an option or attribute for users who may not change it."""
     is_odd_url = name.endswith("url") and not _WHOLE_URL.fullmatch(
         text
@@ -102,20 +102,20 @@ def shown_value(name: str, text: str) -> str:
     return MASK if text.strip() and (is_odd_url or is_secret(name)) else without_secrets(text)
 
 
-def shown_json(value: object, name: str = "") -> object:
+def redact_json(value: object, name: str = "") -> object:
     """A configuration that an agent reports as JSON, for users who may not change it. `name` is the member of `value`."""
     if isinstance(value, dict):
         is_label = name == "labels"  # its `key` is the label's name
         return {
-            member: shown_json(part, "" if is_label and member == "key" else member)
+            member: redact_json(part, "" if is_label and member == "key" else member)
             for member, part in value.items()
         }
     if isinstance(value, list):
-        return [shown_json(part, name) for part in value]
-    return shown_value(name, value) if isinstance(value, str) else value
+        return [redact_json(part, name) for part in value]
+    return redact_value(name, value) if isinstance(value, str) else value
 
 
-def is_shown(path: str) -> bool:
+def is_value_visible(path: str) -> bool:
     """True for a setting whose value is shown."""
     section = re.split(r"[\[/@]", path, maxsplit=1)[0]
     return section in SHOWN_SECTIONS and not is_secret(path)
@@ -130,38 +130,44 @@ def settings_of_xml(text: str, path: str) -> list[Setting]:
     sections = [section for root in roots for section in (root.children if root.name == ROOT else [root])]
     last_auth = next((section for section in reversed(sections) if section.name == "auth"), None)
     used = [section for section in sections if section.name != "auth" or section is last_auth]
-    return _bounded(_steps(used, (), MERGED_SECTIONS))
+    return _limit_settings(_flatten_elements(used, (), MERGED_SECTIONS))
 
 
-def settings_of_options(text: str) -> list[Setting]:
+def parse_internal_settings(text: str) -> list[Setting]:
     """All settings of `internal_options.conf`. Invalid lines are ignored, because the parser reports them."""
-    found = []
+    settings = []
     for number, line in enumerate(text.split("\n"), 1):
         match = _OPTION.fullmatch(line)
         if match is not None:
-            found.append(Setting(path=f"internal/{match[1]}", value=short(match[2]), line=number))
-    return _bounded(found)
+            settings.append(
+                Setting(path=f"internal/{match[1]}", value=shorten_with_digest(match[2]), line=number)
+            )
+    return _limit_settings(settings)
 
 
-def _bounded(settings: Iterable[Setting]) -> list[Setting]:
+def _limit_settings(settings: Iterable[Setting]) -> list[Setting]:
     """At most MAX_SETTINGS; the last one then holds the number and the digest of the others."""
     every = list(settings)
     if len(every) <= MAX_SETTINGS:
         return every
     kept, left = every[: MAX_SETTINGS - 1], every[MAX_SETTINGS - 1 :]
-    digest = hashlib.sha256(repr([(each.path, each.value) for each in left]).encode("utf-8", "replace"))
+    digest = hashlib.sha256(
+        repr([(setting.path, setting.value) for setting in left]).encode("utf-8", "replace")
+    )
     more = f"{len(left)} more, {digest.hexdigest()}"
     return [*kept, Setting(path="(the rest)", value=more, line=left[0].line)]
 
 
-def short(text: str) -> str:
+def shorten_with_digest(text: str) -> str:
     """`text`, or its beginning and its digest, so that different texts stay different."""
     if len(text) <= MAX_VALUE:
         return text
     return f"{text[:200]}... sha256 {hashlib.sha256(text.encode('utf-8', 'surrogatepass')).hexdigest()}"
 
 
-def _steps(elements: list[XmlElement], way: tuple[str, ...], merged: frozenset[str]) -> Iterator[Setting]:
+def _flatten_elements(
+    elements: list[XmlElement], way: tuple[str, ...], merged: frozenset[str]
+) -> Iterator[Setting]:
     """The settings below `elements`, each under a unique name."""
     counts = Counter(element.name for element in elements)
     seen: Counter[str] = Counter()
@@ -174,18 +180,18 @@ def _steps(elements: list[XmlElement], way: tuple[str, ...], merged: frozenset[s
             step = f"{name}[{seen[name]}]"
         else:
             step = name
-        yield from _walk(element, (*way, step))
+        yield from _flatten_element(element, (*way, step))
 
 
-def _walk(element: XmlElement, way: tuple[str, ...]) -> Iterator[Setting]:
+def _flatten_element(element: XmlElement, way: tuple[str, ...]) -> Iterator[Setting]:
     place = "/".join(way)[:MAX_PATH]
     for name, value in element.attributes.items():
-        yield Setting(path=f"{place}@{name}"[:MAX_PATH], value=short(value), line=element.line)
+        yield Setting(path=f"{place}@{name}"[:MAX_PATH], value=shorten_with_digest(value), line=element.line)
     if not element.children:
         if len(way) == 1 and way[0] in MERGED_SECTIONS and not element.text:
             return  # an empty block of these sections has no effect, but an empty <auth> opens enrollment
-        yield Setting(path=place, value=short(element.text), line=element.line)
+        yield Setting(path=place, value=shorten_with_digest(element.text), line=element.line)
         return
     names = frozenset(child.name for child in element.children if not child.children)
     is_single = way[0] in MERGED_SECTIONS - {"labels"} or way[0] == "auth"
-    yield from _steps(element.children, way, names - LISTS if is_single else frozenset())
+    yield from _flatten_elements(element.children, way, names - LISTS if is_single else frozenset())

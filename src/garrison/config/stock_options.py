@@ -26,20 +26,20 @@ wazuh_db worker_pool_size=8 commit_time_min=10 commit_time_max=60 open_db_limit=
 """
 
 
-def _read() -> dict[str, dict[str, int]]:
-    found: dict[str, dict[str, int]] = {}
+def _parse_stock_options() -> dict[str, dict[str, int]]:
+    options_by_component: dict[str, dict[str, int]] = {}
     for line in _TEXT.strip().splitlines():
         component, *options = line.split()
         for option in options:
             name, _, value = option.partition("=")
-            found.setdefault(component, {})[name] = int(value)
-    return found
+            options_by_component.setdefault(component, {})[name] = int(value)
+    return options_by_component
 
 
-_STOCK = _read()
+_STOCK = _parse_stock_options()
 
 
-def with_stock(component: str, own: Mapping[str, int], names: str = "") -> dict[str, int]:
+def with_stock_options(component: str, own: Mapping[str, int], names: str = "") -> dict[str, int]:
     """`own` and the stock values of the component's other options: all of them, or those in `names`."""
     stock = _STOCK.get(component, {})
     wanted = names.split() or stock

@@ -86,34 +86,34 @@ def _commented(text: str, blocks: Sequence[catalog.Block]) -> str:
     return "\n".join(lines)
 
 
-def _yes(value: bool) -> str:
+def _format_yes_no(value: bool) -> str:
     return "yes" if value else "no"
 
 
-def _proof(key: str | None) -> str:
+def _render_key_or_identity(key: str | None) -> str:
     return f"    <identity>{IDENTITY}</identity>\n" if key is None else f"    <key>{escape(key)}</key>\n"
 
 
-def _shown(number: int | str) -> str:
+def _format_number(number: int | str) -> str:
     return escape(str(number))
 
 
-def _local_ip(bind: str) -> str:
+def _render_local_ip(bind: str) -> str:
     if bind in ("", "0.0.0.0", "::"):
         return "    <ipv6>yes</ipv6>\n"
     return f"    <local_ip>{escape(bind)}</local_ip>\n"
 
 
-def _advertised(address: str | None) -> str:
+def _render_advertised_addr(address: str | None) -> str:
     if address is None:
         return "    <!-- Behind NAT, add <advertised_addr> with the address at which the others reach this node -->\n"
     return f"    <advertised_addr>{escape(address)}</advertised_addr>\n"
 
 
-def manager_conf(answers: ManagerAnswers) -> str:
+def render_manager_conf(answers: ManagerAnswers) -> str:
     """`etc/ossec.conf` of a node."""
     nodes = "\n".join(f"      <node>{escape(node)}</node>" for node in answers.nodes)
-    local_ip = _local_ip(answers.bind)
+    local_ip = _render_local_ip(answers.bind)
     text = f"""\
 <!-- Garrison: configuration of this node. It is not copied to other nodes.
      After a change, run bin/garrison-control reload or restart. docs/configuration.md lists all options. -->
@@ -123,7 +123,7 @@ def manager_conf(answers: ManagerAnswers) -> str:
     <jsonout_output>yes</jsonout_output>
     <alerts_log>yes</alerts_log>
     <logall>no</logall>
-    <logall_json>{_yes(answers.logall)}</logall_json>
+    <logall_json>{_format_yes_no(answers.logall)}</logall_json>
     <agents_disconnection_time>15m</agents_disconnection_time>
     <agents_disconnection_alert_time>0</agents_disconnection_alert_time>
   </global>
@@ -138,7 +138,7 @@ def manager_conf(answers: ManagerAnswers) -> str:
 
   <remote>
     <connection>secure</connection>
-    <port>{_shown(answers.agent_port)}</port>
+    <port>{_format_number(answers.agent_port)}</port>
     <protocol>{escape(answers.agent_protocol)}</protocol>
 {local_ip}    <connection_overtake_time>60</connection_overtake_time>
     <!-- Behind a balancer with the PROXY protocol, add <proxy_protocol>yes</proxy_protocol>
@@ -147,8 +147,8 @@ def manager_conf(answers: ManagerAnswers) -> str:
 
   <auth>
     <disabled>no</disabled>
-    <port>{_shown(answers.enroll_port)}</port>
-{local_ip}    <use_password>{_yes(answers.use_password)}</use_password>
+    <port>{_format_number(answers.enroll_port)}</port>
+{local_ip}    <use_password>{_format_yes_no(answers.use_password)}</use_password>
     <use_source_ip>no</use_source_ip>
     <force>
       <enabled>yes</enabled>
@@ -162,14 +162,14 @@ def manager_conf(answers: ManagerAnswers) -> str:
     <name>{escape(answers.cluster_name)}</name>
     <node_name>{escape(answers.node_name)}</node_name>
     <node_type>{escape(answers.node_type)}</node_type>
-{_proof(answers.key)}    <port>{_shown(answers.port)}</port>
-    <engine_port>{_shown(answers.engine_port)}</engine_port>
+{_render_key_or_identity(answers.key)}    <port>{_format_number(answers.port)}</port>
+    <engine_port>{_format_number(answers.engine_port)}</engine_port>
     <bind_addr>{escape(answers.bind)}</bind_addr>
-{_advertised(answers.advertised)}\
+{_render_advertised_addr(answers.advertised)}\
     <nodes>
 {nodes}
     </nodes>
-    <hidden>{_yes(answers.hidden)}</hidden>
+    <hidden>{_format_yes_no(answers.hidden)}</hidden>
     <disabled>no</disabled>
   </cluster>
 
@@ -217,23 +217,25 @@ _SCANS = """\
 """
 
 
-def agent_conf(answers: AgentAnswers) -> str:
+def render_agent_conf(answers: AgentAnswers) -> str:
     """`etc/ossec.conf` of an agent."""
-    servers = "".join(_server(server, answers) for server in answers.servers)
+    servers = "".join(_render_server(server, answers) for server in answers.servers)
     local_ip = ""
     if answers.local_ip:
         local_ip = f"    <local_ip>{escape(answers.local_ip)}</local_ip>\n"
-    profile = f"    <config-profile>{_shown(answers.profile)}</config-profile>\n" if answers.profile else ""
+    profile = (
+        f"    <config-profile>{_format_number(answers.profile)}</config-profile>\n" if answers.profile else ""
+    )
     text = f"""\
 <!-- Garrison: configuration of this agent. The managers send the options of its groups. -->
 <ossec_config>
 
   <client>
-{servers}    <notify_time>{_shown(answers.notify_time_s)}</notify_time>
-    <time-reconnect>{_time_reconnect(answers.notify_time_s)}</time-reconnect>
+{servers}    <notify_time>{_format_number(answers.notify_time_s)}</notify_time>
+    <time-reconnect>{_compute_reconnect_time_s(answers.notify_time_s)}</time-reconnect>
     <auto_restart>yes</auto_restart>
     <crypto_method>aes</crypto_method>
-{profile}{local_ip}{_enrollment(answers)}  </client>
+{profile}{local_ip}{_render_enrollment(answers)}  </client>
 
   <client_buffer>
     <disabled>no</disabled>
@@ -241,30 +243,30 @@ def agent_conf(answers: AgentAnswers) -> str:
     <events_per_second>500</events_per_second>
   </client_buffer>
 
-{_SCANS if answers.scans else ""}{_localfiles(answers.logs)}</ossec_config>
+{_SCANS if answers.scans else ""}{_render_localfiles(answers.logs)}</ossec_config>
 """
     return _commented(text, catalog.AGENT)
 
 
-def _time_reconnect(notify_time_s: int | str) -> int:
+def _compute_reconnect_time_s(notify_time_s: int | str) -> int:
     """Seconds: 60, or three keepalive intervals when these are longer."""
     word = str(notify_time_s)
     return max(60, 3 * int(word)) if word.isascii() and word.isdigit() and len(word) <= 5 else 60
 
 
-def _server(server: ServerAnswer, answers: AgentAnswers) -> str:
+def _render_server(server: ServerAnswer, answers: AgentAnswers) -> str:
     return f"""\
     <server>
       <address>{escape(server.address)}</address>
-      <port>{_shown(server.port)}</port>
+      <port>{_format_number(server.port)}</port>
       <protocol>tcp</protocol>
-      <max_retries>{_shown(answers.max_retries)}</max_retries>
-      <retry_interval>{_shown(answers.retry_interval_s)}</retry_interval>
+      <max_retries>{_format_number(answers.max_retries)}</max_retries>
+      <retry_interval>{_format_number(answers.retry_interval_s)}</retry_interval>
     </server>
 """
 
 
-def _enrollment(answers: AgentAnswers) -> str:
+def _render_enrollment(answers: AgentAnswers) -> str:
     name = manager = authority = ""
     if answers.name is not None:
         name = f"      <agent_name>{escape(answers.name)}</agent_name>\n"
@@ -277,14 +279,14 @@ def _enrollment(answers: AgentAnswers) -> str:
     return f"""\
     <enrollment>
       <enabled>yes</enabled>
-{manager}      <port>{_shown(answers.enroll_port)}</port>
+{manager}      <port>{_format_number(answers.enroll_port)}</port>
 {name}{authority}      <delay_after_enrollment>1</delay_after_enrollment>
     </enrollment>
 """
 
 
-def _localfiles(logs: Sequence[str]) -> str:
-    return "".join(_JOURNAL if log == JOURNALD else _localfile(log) for log in logs)
+def _render_localfiles(logs: Sequence[str]) -> str:
+    return "".join(_JOURNAL if log == JOURNALD else _render_localfile(log) for log in logs)
 
 
 _JOURNAL = f"""\
@@ -297,7 +299,7 @@ _JOURNAL = f"""\
 """
 
 
-def _localfile(log: str) -> str:
+def _render_localfile(log: str) -> str:
     log_format, meaning = "syslog", "each line is an event"
     if log.endswith("/audit/audit.log"):
         log_format, meaning = "audit", "the records of one event are joined"

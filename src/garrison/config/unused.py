@@ -42,7 +42,7 @@ def section_title(section: XmlElement) -> str:
     return f'<{section.name} name="{name}">' if name else f"<{section.name}>"
 
 
-def unread_sources(sections: Iterable[XmlElement]) -> tuple[str, ...]:
+def find_unsupported_sources(sections: Iterable[XmlElement]) -> tuple[str, ...]:
     """Return the enabled sources of events among a manager's unused sections, in the order of the file.
 
     A log source is named by its file or command. A later section switches an earlier one of the same name off.

@@ -105,7 +105,7 @@ class _Builder:
 def decode_xml(text: str, path: str) -> XmlElement:
     """An element whose children are the root elements of `text`. Raises `ConfigError` with the line of an error."""
     if len(text) > MAX_BYTES:
-        raise _fault(path, 0, "the file is too large", f"at most {MAX_BYTES} bytes are allowed")
+        raise _make_config_error(path, 0, "the file is too large", f"at most {MAX_BYTES} bytes are allowed")
     text = _BARE_AMPERSAND.sub("&amp;", _without_comments(_without_declaration(text), path))
     text = _TEXT_BRACKET.sub(r"\1&lt;", text)
     parser = expat.ParserCreate("utf-8")
@@ -118,11 +118,11 @@ def decode_xml(text: str, path: str) -> XmlElement:
     try:
         parser.Parse(f"<{_ROOT}>{text}</{_ROOT}>".encode("utf-8", "surrogatepass"), True)
     except _Refused as refusal:
-        raise _fault(path, parser.CurrentLineNumber, *refusal.args) from None
+        raise _make_config_error(path, parser.CurrentLineNumber, *refusal.args) from None
     except expat.ExpatError as error:
-        found = expat.ErrorString(error.code)
-        expected = _hint(found, builder.open, text)
-        raise _fault(path, error.lineno, f"invalid XML: {found}", expected) from None
+        reason = expat.ErrorString(error.code)
+        expected = _suggest_fix(reason, builder.open, text)
+        raise _make_config_error(path, error.lineno, f"invalid XML: {reason}", expected) from None
     assert builder.root is not None
     return builder.root
 
@@ -140,17 +140,19 @@ def _without_comments(text: str, path: str) -> str:
     while (start := text.find("<!", at)) >= 0:
         line = text.count("\n", 0, start) + 1 if not text.startswith("<!--", start) else 0
         if line:
-            raise _fault(path, line, *_declaration(text[start : start + 9].upper()))
+            raise _make_config_error(
+                path, line, *_explain_refused_declaration(text[start : start + 9].upper())
+            )
         end = text.find("-->", start + 4)
         if end < 0:
             line = text.count("\n", 0, start) + 1
-            raise _fault(path, line, "the comment that begins here has no end", "end it with -->")
+            raise _make_config_error(path, line, "the comment that begins here has no end", "end it with -->")
         parts += [text[at:start], "\n" * text.count("\n", start, end)]
         at = end + 3
     return "".join([*parts, text[at:]])
 
 
-def _declaration(begin: str) -> tuple[str, str]:
+def _explain_refused_declaration(begin: str) -> tuple[str, str]:
     if begin.startswith("<!DOCTYPE"):
         return "<!DOCTYPE> is not allowed here", "remove it"
     if begin.startswith("<!ENTITY"):
@@ -160,7 +162,7 @@ def _declaration(begin: str) -> tuple[str, str]:
     return "'<!' begins no comment here", "write comments as <!-- text -->"
 
 
-def _hint(found: str, still_open: list[XmlElement], text: str) -> str:
+def _suggest_fix(found: str, still_open: list[XmlElement], text: str) -> str:
     if "mismatched" in found:
         if len(still_open) > 1:
             element = still_open[-1]
@@ -175,7 +177,7 @@ def _hint(found: str, still_open: list[XmlElement], text: str) -> str:
     return ""
 
 
-def _fault(path: str, line: int, found: str, expected: str) -> ConfigError:
+def _make_config_error(path: str, line: int, found: str, expected: str) -> ConfigError:
     return ConfigError([Diagnostic(path=path, line=line, found=found, expected=expected)])
 
 

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from garrison.config.settings import shown_value, without_secrets
+from garrison.config.settings import redact_value, without_secrets
 from garrison.config.xml import XmlElement
 
 MANY = frozenset(
@@ -29,65 +29,65 @@ MANY_INSIDE = frozenset(
 def section(element: XmlElement, *, shows_secrets: bool = False) -> Any:
     """One section."""
     if element.name == "labels":
-        return [_label(child) for child in element.named("label")]
-    return _members(element, element.name, shows_secrets=shows_secrets)
+        return [_label_to_json(child) for child in element.named("label")]
+    return _element_to_json(element, element.name, shows_secrets=shows_secrets)
 
 
-def _label(element: XmlElement) -> dict[str, str]:
+def _label_to_json(element: XmlElement) -> dict[str, str]:
     return {**element.attributes, "value": element.text}
 
 
-def shown_attributes(element: XmlElement) -> dict[str, str]:
+def redact_attributes(element: XmlElement) -> dict[str, str]:
     """The attributes with their secrets masked."""
-    return {name: shown_value(f"@{name}", value) for name, value in element.attributes.items()}
+    return {name: redact_value(f"@{name}", value) for name, value in element.attributes.items()}
 
 
-def _members(element: XmlElement, way: str, *, shows_secrets: bool) -> Any:
-    attributes = dict(element.attributes) if shows_secrets else shown_attributes(element)
+def _element_to_json(element: XmlElement, way: str, *, shows_secrets: bool) -> Any:
+    attributes = dict(element.attributes) if shows_secrets else redact_attributes(element)
     if not element.children:
-        text = element.text if shows_secrets else shown_value(f"{way}/{element.name}", element.text)
+        text = element.text if shows_secrets else redact_value(f"{way}/{element.name}", element.text)
         if element.name == "query":
             text = text.replace("\\<", "<")
         return {**attributes, "item": text} if attributes else text
-    found: dict[str, Any] = attributes
+    members: dict[str, Any] = attributes
     for child in element.children:
-        value = _members(child, way, shows_secrets=shows_secrets)
-        before = found.get(child.name)
+        value = _element_to_json(child, way, shows_secrets=shows_secrets)
+        before = members.get(child.name)
         if child.name in MANY_INSIDE or isinstance(before, list):
-            found[child.name] = [*(before or []), value]
+            members[child.name] = [*(before or []), value]
         elif before is None:
-            found[child.name] = value
+            members[child.name] = value
         else:
-            found[child.name] = [before, value]
-    return found
+            members[child.name] = [before, value]
+    return members
 
 
-def sections(roots: Iterable[XmlElement], *, shows_secrets: bool = False) -> dict[str, Any]:
+def sections_to_json(roots: Iterable[XmlElement], *, shows_secrets: bool = False) -> dict[str, Any]:
     """All sections by name; a `<wodle>` has the name of its module.
 
     Repeated sections that are no lists are merged, and later values win.
     """
-    found: dict[str, Any] = {}
+    sections_by_name: dict[str, Any] = {}
     for root in roots:
         for child in root.children:
             value = section(child, shows_secrets=shows_secrets)
             name = child.attributes.get("name", "wodle") if child.name == "wodle" else child.name
-            before = found.get(name)
+            before = sections_by_name.get(name)
             if name in MANY:
-                found[name] = [*(before or []), value]
+                sections_by_name[name] = [*(before or []), value]
             elif isinstance(value, list):
-                found[name] = [*(before or []), *value]
+                sections_by_name[name] = [*(before or []), *value]
             elif isinstance(before, dict) and isinstance(value, dict):
-                found[name] = {**before, **value}
+                sections_by_name[name] = {**before, **value}
             else:
-                found[name] = value
-    return found
+                sections_by_name[name] = value
+    return sections_by_name
 
 
-def agent_blocks(root: XmlElement) -> list[dict[str, Any]]:
+def agent_blocks_to_json(root: XmlElement) -> list[dict[str, Any]]:
     """The `<agent_config>` blocks of an agent.conf: filters and sections."""
     return [
-        {"filters": dict(block.attributes), "config": sections([block])}
+        {"filters": dict(block.attributes), "config": sections_to_json([block])}
         for block in root.named("agent_config")
     ]
 
@@ -98,8 +98,8 @@ _LEAF = re.compile(r"<([A-Za-z_][\w.-]{0,80})([^<>]{0,500})>([^<]*)</\1\s*>")
 _ATTRIBUTE = re.compile(r'(?<=\s)([\w.-]{1,80})(\s*=\s*)"([^"<]*)"')
 
 
-def masked(text: str) -> str:
+def mask_secrets(text: str) -> str:
     """The text of a configuration with its secrets masked, also in comments."""
-    text = _LEAF.sub(lambda leaf: f"<{leaf[1]}{leaf[2]}>{shown_value(leaf[1], leaf[3])}</{leaf[1]}>", text)
-    text = _ATTRIBUTE.sub(lambda pair: f'{pair[1]}{pair[2]}"{shown_value(f"@{pair[1]}", pair[3])}"', text)
+    text = _LEAF.sub(lambda leaf: f"<{leaf[1]}{leaf[2]}>{redact_value(leaf[1], leaf[3])}</{leaf[1]}>", text)
+    text = _ATTRIBUTE.sub(lambda pair: f'{pair[1]}{pair[2]}"{redact_value(f"@{pair[1]}", pair[3])}"', text)
     return without_secrets(text)

@@ -29,18 +29,18 @@ class Asset:
 
 
 @cache
-def assets() -> Mapping[str, Asset]:
+def load_assets() -> Mapping[str, Asset]:
     """Return the assets by their name below `static/`."""
-    found = {}
+    assets_by_name = {}
     for file in sorted(FOLDER.rglob("*")):
         if file.is_file() and file.suffix in _TYPES:
             name, content = file.relative_to(FOLDER).as_posix(), file.read_bytes()
             digest = hashlib.sha256(content).hexdigest()[:12]
-            found[name] = Asset(f"{PREFIX}{digest}/{name}", content, _TYPES[file.suffix])
-    return found
+            assets_by_name[name] = Asset(f"{PREFIX}{digest}/{name}", content, _TYPES[file.suffix])
+    return assets_by_name
 
 
 @cache
-def by_path() -> Mapping[str, Asset]:
+def assets_by_path() -> Mapping[str, Asset]:
     """Return the assets by the path of their request."""
-    return {each.path: each for each in assets().values()}
+    return {asset.path: asset for asset in load_assets().values()}

@@ -8,13 +8,13 @@ from garrison.console.ports import ApiFault
 from garrison.console.visit import WHOLE_LIST, Visit
 
 
-async def names(visit: Visit, path: str) -> list[str]:
+async def fetch_names(visit: Visit, path: str) -> list[str]:
     """Return the names in a list of the API, such as `/groups`; an empty list if the API refuses."""
     part = await visit.try_get(path, select="name", limit=WHOLE_LIST)
-    return [each["name"] for each in part.value["affected_items"]] if part.value else []
+    return [entry["name"] for entry in part.value["affected_items"]] if part.value else []
 
 
-async def named_agent(visit: Visit, text: str) -> Any:
+async def find_agent_by_id_or_name(visit: Visit, text: str) -> Any:
     """Return the agent with this id, else with this name. Raises `ApiFault` 404 if there is none."""
     by_id = [{"agents_list": text.zfill(3)}] if text.isascii() and text.isdigit() else []
     for query in (*by_id, {"name": text}):

@@ -13,7 +13,7 @@ from garrison.core.clock import Clock
 from garrison.core.tasks import Stop
 from garrison.web import request as asked
 from garrison.web.port import HttpPort
-from garrison.web.response import response_of, send_within
+from garrison.web.response import make_response, send_with_timeout
 
 POLICY = (
     "Content-Security-Policy",
@@ -33,7 +33,7 @@ class ConsoleServer:
     ) -> None:
         self._console = console
         self._clock = clock
-        self._proxies = asked.networks(proxies)
+        self._proxies = asked.parse_networks(proxies)
         self.port = HttpPort("The console", self.serve, hosts, port, clock)
 
     async def run(self, context: ssl.SSLContext | None, stop: Stop) -> None:
@@ -47,24 +47,30 @@ class ConsoleServer:
         """One request as ASGI hands it over."""
         if scope["type"] != "http":
             return
-        headers = asked.headers_of(scope)
+        headers = asked.parse_headers(scope)
         request = ConsoleRequest(
             method=scope["method"],
             path=scope["raw_path"].decode("latin-1"),
             query=scope["query_string"].decode("latin-1"),
             headers=headers,
-            address=asked.address_of(scope, headers, self._proxies),
+            address=asked.client_address(scope, headers, self._proxies),
         )
         body = Asked(scope, receive)
         try:
-            found = await self._console.answer(request, lambda maximum: asked.body_of(body, headers, maximum))
-            status, content, more = found.status, found.body.content, [*found.headers]
-            more.insert(0, ("Content-Type", found.body.content_type))
+            console_response = await self._console.answer(
+                request, lambda maximum: asked.read_body(body, headers, maximum)
+            )
+            status, content, more = (
+                console_response.status,
+                console_response.body.content,
+                [*console_response.headers],
+            )
+            more.insert(0, ("Content-Type", console_response.body.content_type))
         except asked.PeerLeft:
             return
         except asked.TooLong:
             status, content, more = 413, b"too long", [("Content-Type", "text/plain")]
         except asked.TooSlow:
             status, content, more = 408, b"too slow", [("Content-Type", "text/plain")]
-        response = response_of(status, content, self._clock.now(), (POLICY, REFERRER, *more))
-        await send_within(response, scope, receive, send)
+        response = make_response(status, content, self._clock.now(), (POLICY, REFERRER, *more))
+        await send_with_timeout(response, scope, receive, send)

@@ -26,40 +26,40 @@ NAMES = {ENGLISH: "English", CHINESE: "简体中文"}
 _LOCALES = {ENGLISH: Locale("en"), CHINESE: Locale("zh", script="Hans")}
 
 
-def chosen(preferred: str, accepted: str) -> str:
+def choose_language(preferred: str, accepted: str) -> str:
     """Return the chosen language, else the first available one in `Accept-Language`, else English.
 
     All variants of Chinese get Simplified Chinese.
     """
     if preferred in NAMES:
         return preferred
-    for each in _by_weight(accepted[:1000]):
-        if each.startswith("zh"):
+    for language_tag in _sort_languages_by_weight(accepted[:1000]):
+        if language_tag.startswith("zh"):
             return CHINESE
-        if each.startswith("en"):
+        if language_tag.startswith("en"):
             return ENGLISH
     return ENGLISH
 
 
-def _by_weight(accepted: str) -> Sequence[str]:
-    found = []
+def _sort_languages_by_weight(accepted: str) -> Sequence[str]:
+    weighted_languages = []
     for place, part in enumerate(accepted.split(",")):
         name, _, rest = part.strip().lower().partition(";")
         weight = rest.strip().removeprefix("q=")
         try:
-            found.append((-float(weight or 1), place, name))
+            weighted_languages.append((-float(weight or 1), place, name))
         except ValueError:
             continue
-    return [name for _, _, name in sorted(found)]
+    return [name for _, _, name in sorted(weighted_languages)]
 
 
-def zone_of(name: str) -> tzinfo:
+def find_time_zone(name: str) -> tzinfo:
     """Return the time zone of that name, or UTC. Unknown names are not looked up, because browsers send them."""
-    return ZoneInfo(name) if name in _zones() else UTC
+    return ZoneInfo(name) if name in _known_zone_names() else UTC
 
 
 @cache
-def _zones() -> frozenset[str]:
+def _known_zone_names() -> frozenset[str]:
     return frozenset(available_timezones())
 
 
@@ -73,8 +73,8 @@ class ReaderLocale:
 
     def text(self, message: str, values: Mapping[str, object] | Sequence[tuple[str, object]] = ()) -> str:
         """Return the translated message with its `%(name)s` filled."""
-        found = self.catalog.gettext(message)
-        return found % dict(values) if values else found
+        translation = self.catalog.gettext(message)
+        return translation % dict(values) if values else translation
 
     def number(self, value: Any, digits: int = 0) -> str:
         """Return `1,020`, or a dash for an unknown value."""
@@ -85,13 +85,13 @@ class ReaderLocale:
 
     def moment(self, at: datetime | float | None) -> str:
         """Return `2026-12-17 08:15:09` in the reader's zone, or a dash for an unknown time."""
-        found = moment_of(at)
-        return f"{found.astimezone(self.zone):%Y-%m-%d %H:%M:%S}" if found else "–"
+        timestamp = to_datetime(at)
+        return f"{timestamp.astimezone(self.zone):%Y-%m-%d %H:%M:%S}" if timestamp else "–"
 
     def clock(self, at: datetime | float | None) -> str:
         """Return the time of day, `08:15`."""
-        found = moment_of(at)
-        return f"{found.astimezone(self.zone):%H:%M}" if found else "–"
+        timestamp = to_datetime(at)
+        return f"{timestamp.astimezone(self.zone):%H:%M}" if timestamp else "–"
 
     def span(self, seconds: float | None) -> str:
         """Return `3 minutes`, in the largest suitable unit, or a dash for an unknown span."""
@@ -101,14 +101,14 @@ class ReaderLocale:
 
     def ago(self, at: datetime | float | None, now: datetime) -> str:
         """Return `3 minutes ago`, or a dash for an unknown time."""
-        found = moment_of(at)
-        if found is None:
+        timestamp = to_datetime(at)
+        if timestamp is None:
             return "–"
-        past = round(max(1.0, (now - found).total_seconds()))  # nothing is "in 0 seconds"
+        past = round(max(1.0, (now - timestamp).total_seconds()))  # nothing is "in 0 seconds"
         return format_timedelta(-past, threshold=1.0, add_direction=True, locale=_LOCALES[self.code])
 
 
-def moment_of(at: datetime | float | str | None) -> datetime | None:
+def to_datetime(at: datetime | float | str | None) -> datetime | None:
     """Return the moment of a datetime, an ISO text, or seconds since 1970.
 
     The result is None for None, for times before 1970, and for the far future, which means "always".
@@ -122,7 +122,7 @@ def moment_of(at: datetime | float | str | None) -> datetime | None:
     return at if at.tzinfo else at.replace(tzinfo=UTC)
 
 
-def utc_text(text: str, zone: tzinfo = UTC) -> str:
+def to_utc_text(text: str, zone: tzinfo = UTC) -> str:
     """Return `2026-12-17T08:15:09Z` for an ISO time, by default in `zone`. Empty for other texts."""
     at = parse_iso_time(text, zone)
     return at.isoformat(timespec="seconds").replace("+00:00", "Z") if at else ""

@@ -79,8 +79,8 @@ class PageRouter:
 
     def find(self, method: str, path: str) -> tuple[Handler | None, dict[str, str]]:
         """Return the handler and the named parts of the undecoded path, or None if there is no such page."""
-        for each in self._routes:
-            found = each.pattern.fullmatch(path) if each.method == method else None
-            if found is not None:
-                return each.handler, {name: unquote(text) for name, text in found.groupdict().items()}
+        for route in self._routes:
+            match = route.pattern.fullmatch(path) if route.method == method else None
+            if match is not None:
+                return route.handler, {name: unquote(text) for name, text in match.groupdict().items()}
         return None, {}

@@ -60,14 +60,14 @@ class ApiFault(GarrisonError):
         Exception.__init__(self, self.detail)
 
 
-def fault_of(answer: ApiAnswer, values: Any) -> ApiFault:
+def parse_api_error(answer: ApiAnswer, values: Any) -> ApiFault:
     """Return the fault in an answer. `values` is the decoded content, or None if it is not JSON."""
-    found = values if isinstance(values, dict) else {}
+    body = values if isinstance(values, dict) else {}
     retry = answer.headers.get("retry-after", "")
     return ApiFault(
         status=answer.status,
-        detail=str(found.get("detail") or found.get("title") or f"status {answer.status}"),
-        code=int(found.get("error") or 0),
-        remedy=str(found.get("remediation") or ""),
+        detail=str(body.get("detail") or body.get("title") or f"status {answer.status}"),
+        code=int(body.get("error") or 0),
+        remedy=str(body.get("remediation") or ""),
         retry_after_s=int(retry) if retry.isdigit() else 0,
     )

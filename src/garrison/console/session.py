@@ -47,7 +47,7 @@ class BrowserSession:
     progress: BulkProgress | None = None
     """The last order that needed several calls."""
 
-    def wants_renewal(self, now: float) -> bool:
+    def needs_renewal(self, now: float) -> bool:
         """Return True after two thirds of the token's lifetime, unless a renewal is running."""
         return not self.renewing and now - self.token_at > self.token_s * RENEW_AT
 
@@ -58,9 +58,11 @@ class BrowserSession:
         effects = self.rights.get(action, {}).values()
         return "allow" in effects or not (effects or self.denies_unnamed)
 
-    def learn_rights(self, found: Mapping[str, Any], now: float) -> None:
+    def store_permissions(self, found: Mapping[str, Any], now: float) -> None:
         """Store the answer to `/security/users/me/policies`."""
-        self.rights = {action: each for action, each in found.items() if isinstance(each, Mapping)}
+        self.rights = {
+            action: resources for action, resources in found.items() if isinstance(resources, Mapping)
+        }
         self.denies_unnamed = found.get("rbac_mode") != "black"
         self.rights_at = now
 
@@ -96,8 +98,8 @@ class BrowserSessions:
 
     def begin(self, user: str, token: str, token_s: float, now: float) -> BrowserSession:
         """Return a new session. An old one may be removed."""
-        self._make_room(user, now)
-        found = BrowserSession(
+        self._evict_sessions(user, now)
+        session = BrowserSession(
             id=self._entropy.bytes(32).hex(),
             user=user,
             token=token,
@@ -106,30 +108,30 @@ class BrowserSessions:
             proof=self._entropy.bytes(16).hex(),
             seen_at=now,
         )
-        self._all[found.id] = found
-        return found
+        self._all[session.id] = session
+        return session
 
     def find(self, identity: str, now: float) -> BrowserSession | None:
         """Return the live session and note the time of this request."""
-        found = self._all.get(identity)
-        if found is None or _is_over(found, now):
+        session = self._all.get(identity)
+        if session is None or _is_expired(session, now):
             self._all.pop(identity, None)
             return None
-        found.seen_at = now
-        return found
+        session.seen_at = now
+        return session
 
     def end(self, session: BrowserSession) -> None:
         """Remove the session."""
         self._all.pop(session.id, None)
 
-    def _make_room(self, user: str, now: float) -> None:
-        for each in [each for each in self._all.values() if _is_over(each, now)]:
-            self.end(each)
-        own = [each for each in self._all.values() if each.user == user]
+    def _evict_sessions(self, user: str, now: float) -> None:
+        for session in [session for session in self._all.values() if _is_expired(session, now)]:
+            self.end(session)
+        own = [session for session in self._all.values() if session.user == user]
         for crowd, maximum in ((own, MAX_OF_USER), (list(self._all.values()), MAX_SESSIONS)):
             if len(crowd) >= maximum:
-                self.end(min(crowd, key=lambda each: each.seen_at))
+                self.end(min(crowd, key=lambda session: session.seen_at))
 
 
-def _is_over(session: BrowserSession, now: float) -> bool:
+def _is_expired(session: BrowserSession, now: float) -> bool:
     return now - session.seen_at > IDLE_S or now - session.token_at > session.token_s

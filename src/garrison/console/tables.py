@@ -15,17 +15,17 @@ MARK = b"\xef\xbb\xbf"
 
 def as_csv(rows: Iterable[Sequence[object]]) -> bytes:
     """Return the rows as CSV in UTF-8. Values that look like formulas become texts, because names come from outside."""
-    found = io.StringIO()
-    csv.writer(found).writerows([guard_cell(value) for value in row] for row in rows)
-    return found.getvalue().encode("utf-8", "replace")
+    buffer = io.StringIO()
+    csv.writer(buffer).writerows([guard_cell(value) for value in row] for row in rows)
+    return buffer.getvalue().encode("utf-8", "replace")
 
 
-def flat(values: Any, name: str = "") -> list[tuple[str, str]]:
+def flatten_values(values: Any, name: str = "") -> list[tuple[str, str]]:
     """Return each single value of nested objects and lists with its path: `("global.files.0.events", "9")`."""
-    return list(_flat(values, name))
+    return list(_walk_values(values, name))
 
 
-def _flat(values: Any, name: str) -> Iterator[tuple[str, str]]:
+def _walk_values(values: Any, name: str) -> Iterator[tuple[str, str]]:
     pairs = (
         values.items()
         if isinstance(values, dict)
@@ -37,4 +37,4 @@ def _flat(values: Any, name: str) -> Iterator[tuple[str, str]]:
         yield name, "" if values is None else str(values)
         return
     for key, value in pairs:
-        yield from _flat(value, f"{name}.{key}" if name else str(key))
+        yield from _walk_values(value, f"{name}.{key}" if name else str(key))

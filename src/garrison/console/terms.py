@@ -18,9 +18,11 @@ class TermSpan:
     term: Mapping[str, Any]
 
 
-def spans(terms: Sequence[Mapping[str, Any]], begin: float, end: float) -> dict[str, list[TermSpan]]:
+def build_term_spans(
+    terms: Sequence[Mapping[str, Any]], begin: float, end: float
+) -> dict[str, list[TermSpan]]:
     """Return the terms of each node between two moments. `terms` begin with the newest."""
-    found: dict[str, list[TermSpan]] = {}
+    spans_by_node: dict[str, list[TermSpan]] = {}
     until = end
     for term in terms:
         since = min(term["since"], until)
@@ -31,6 +33,6 @@ def spans(terms: Sequence[Mapping[str, Any]], begin: float, end: float) -> dict[
                 width=max(2.0, WIDTH * (until - first) / (end - begin)),
                 term=term,
             )
-            found.setdefault(term["node"], []).append(span)
+            spans_by_node.setdefault(term["node"], []).append(span)
         until = since
-    return dict(sorted(found.items()))
+    return dict(sorted(spans_by_node.items()))

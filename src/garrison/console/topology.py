@@ -39,7 +39,7 @@ class TopologyMap:
     left_out: int
 
 
-def topology_map(cluster: Mapping[str, Any]) -> TopologyMap:
+def build_topology_map(cluster: Mapping[str, Any]) -> TopologyMap:
     """Return the map for the answer of `/x/v1/topology`."""
     view = cluster["view"]
     nodes = sorted(
@@ -51,7 +51,7 @@ def topology_map(cluster: Mapping[str, Any]) -> TopologyMap:
         look = "bad" if problem["severity"] == "critical" else "warn"
         looks[problem["node"]] = "bad" if "bad" in (look, looks.get(problem["node"])) else look
     has_master = bool(nodes) and nodes[0]["name"] == view["master"]
-    rows = _rows(nodes[:MAX_DRAWN], has_master)
+    rows = _arrange_in_rows(nodes[:MAX_DRAWN], has_master)
     width = max((len(row) for row in rows), default=1) * (BOX_WIDTH + GAP) - GAP
     boxes = []
     for number, row in enumerate(rows):
@@ -78,7 +78,7 @@ def topology_map(cluster: Mapping[str, Any]) -> TopologyMap:
     )
 
 
-def _rows(nodes: list[Any], has_master: bool) -> list[list[Any]]:
+def _arrange_in_rows(nodes: list[Any], has_master: bool) -> list[list[Any]]:
     first, others = (nodes[:1], nodes[1:]) if has_master else ([], nodes)
     rows = [others[place : place + MAX_IN_ROW] for place in range(0, len(others), MAX_IN_ROW)]
     return [first, *rows] if first else rows

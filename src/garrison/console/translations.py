@@ -22,16 +22,16 @@ FOLDER = Path(__file__).parent / "locale"
 
 
 @cache
-def catalogs() -> Mapping[str, gettext.NullTranslations]:
+def load_catalogs() -> Mapping[str, gettext.NullTranslations]:
     """Return the translations of each language. English needs none."""
-    found: dict[str, gettext.NullTranslations] = {ENGLISH: gettext.NullTranslations()}
+    catalogs_by_language: dict[str, gettext.NullTranslations] = {ENGLISH: gettext.NullTranslations()}
     for language in NAMES:
         if language != ENGLISH:
             content = io.BytesIO()
             write_mo(content, read_catalog(language))
             content.seek(0)
-            found[language] = gettext.GNUTranslations(content)
-    return found
+            catalogs_by_language[language] = gettext.GNUTranslations(content)
+    return catalogs_by_language
 
 
 def read_catalog(language: str) -> Catalog:
@@ -46,7 +46,7 @@ def read_catalog(language: str) -> Catalog:
 
 
 @cache
-def phrasebook(language: str) -> Phrasebook:
+def load_phrasebook(language: str) -> Phrasebook:
     """Return the phrases of a language, read at the first use. English has none."""
     return Phrasebook(read_phrases(language))
 

@@ -16,9 +16,9 @@ import orjson
 from garrison.console.agents.bulk_runner import BulkOrders
 from garrison.console.answer_cache import AnswerCache
 from garrison.console.languages import ReaderLocale
-from garrison.console.ports import ApiAnswer, ApiCall, ApiFault, AskApi, Query, fault_of
+from garrison.console.ports import ApiAnswer, ApiCall, ApiFault, AskApi, Query, parse_api_error
 from garrison.console.session import BrowserSession, TranslatedText
-from garrison.console.texts.foreign_text import ENCODINGS, read_as
+from garrison.console.texts.foreign_text import ENCODINGS, decode_for_display
 from garrison.core.tasks import run_all
 
 MAX_FIELDS = 5000
@@ -108,7 +108,7 @@ class Visit:
 
         A repeated call returns the same answer, also for the next page of the session.
         """
-        text = query_text(query)
+        text = encode_query(query)
         key = f"{path}?{text}"
         if key not in self.answers:
             answer = self.recent.find(self.session, key, self.now)
@@ -116,7 +116,7 @@ class Visit:
                 changes = self.session.changes
                 answer = await self.send("GET", path, text)
                 self.recent.keep(self.session, key, answer, self.now, changes)
-            self.answers[key] = _data(answer, self.encoding)
+            self.answers[key] = _extract_data(answer, self.encoding)
         return self.answers[key]
 
     async def try_get(self, path: str, **query: Any) -> PageData:
@@ -139,8 +139,8 @@ class Visit:
         """
         content = b"" if body is None else body if isinstance(body, bytes) else orjson.dumps(body)
         kind = "" if body is None else OCTETS if isinstance(body, bytes) else JSON
-        answer = await self.send(method, path, query_text(query), content, kind)
-        values = values_of(answer)
+        answer = await self.send(method, path, encode_query(query), content, kind)
+        values = decode_json_response(answer)
         _require_success(values)
         return values
 
@@ -148,13 +148,13 @@ class Visit:
         self, path: str, was: bytes | None, content: bytes, content_type: str = OCTETS, **query: Any
     ) -> None:
         """Upload a file that contained `was` (None: it did not exist). Raises `ApiFault` 412 if it has changed since."""
-        only_if = ("if-none-match", "*") if was is None else ("if-match", f'"{digest(was)}"')
-        answer = await self.send("PUT", path, query_text(query), content, content_type, (only_if,))
-        _require_success(values_of(answer))
+        only_if = ("if-none-match", "*") if was is None else ("if-match", f'"{content_digest(was)}"')
+        answer = await self.send("PUT", path, encode_query(query), content, content_type, (only_if,))
+        _require_success(decode_json_response(answer))
 
     async def raw(self, path: str, **query: Any) -> bytes:
         """Return the bytes of a file."""
-        return (await self.send("GET", path, query_text(query))).content
+        return (await self.send("GET", path, encode_query(query))).content
 
     async def send(
         self,
@@ -186,23 +186,23 @@ class Visit:
         finally:
             self.session.changes += changes
         if answer.status > 299:
-            raise fault_of(answer, values_of(answer))
+            raise parse_api_error(answer, decode_json_response(answer))
         return answer
 
 
-def digest(content: bytes) -> str:
+def content_digest(content: bytes) -> str:
     """Return the SHA-256 by which forms and the API identify a file's content."""
     return hashlib.sha256(content).hexdigest()
 
 
-def path_part(part: str) -> str:
+def quote_path_segment(part: str) -> str:
     """Return a name as one escaped part of a path."""
     return quote(part, safe="")
 
 
-def query_text(query: Query) -> str:
+def encode_query(query: Query) -> str:
     """Return the query string of an API call. None is left out, and lists are joined by commas."""
-    found = []
+    pairs = []
     for name, value in query.items():
         if value is None or value == "" or value == [] or value == ():
             continue
@@ -210,11 +210,11 @@ def query_text(query: Query) -> str:
             value = "true" if value else "false"
         elif isinstance(value, Sequence) and not isinstance(value, str):
             value = ",".join(value)
-        found.append((name, str(value)))
-    return urlencode(found)
+        pairs.append((name, str(value)))
+    return urlencode(pairs)
 
 
-def values_of(answer: ApiAnswer, encoding: str = "") -> Any:
+def decode_json_response(answer: ApiAnswer, encoding: str = "") -> Any:
     """Return the decoded JSON of an answer, or None. Bytes that are not UTF-8 are read in `encoding` or become U+FFFD."""
     if "json" not in answer.content_type:
         return None
@@ -225,14 +225,14 @@ def values_of(answer: ApiAnswer, encoding: str = "") -> Any:
     try:
         values = json.loads(answer.content)
         if encoding:
-            return read_as(values, encoding)
+            return decode_for_display(values, encoding)
         return json.loads(_FOREIGN.sub("\ufffd", json.dumps(values, ensure_ascii=False)))
     except (ValueError, RecursionError):
         return None
 
 
-def _data(answer: ApiAnswer, encoding: str) -> Any:
-    values = values_of(answer, encoding)
+def _extract_data(answer: ApiAnswer, encoding: str) -> Any:
+    values = decode_json_response(answer, encoding)
     return values.get("data", values) if isinstance(values, dict) else values
 
 

@@ -55,14 +55,14 @@ from garrison.coordination.session import (
 )
 from garrison.coordination.stream_reader import (
     MessageFeed,
-    answer_control,
+    close_consumer,
+    collect_current_entries,
     consumer_config,
-    delivery,
-    end_consumer,
+    handle_control_message,
     is_idle,
-    present_entries,
+    parse_delivery_info,
     read_backlog,
-    without_ghosts,
+    with_missed_removals,
 )
 from garrison.coordination.stream_writer import Message, store_messages
 from garrison.core.errors import (
@@ -140,7 +140,7 @@ class EngineBucket:
                     self._made_in = session
         return session
 
-    def _subject(self, key: str, value: bytes = b"") -> str:
+    def _validated_subject(self, key: str, value: bytes = b"") -> str:
         if not 0 < len(key.encode("utf-8", "surrogatepass")) <= MAX_KEY_BYTES:
             raise CoordinationError("the key is empty or too long")
         if len(value) > MAX_VALUE_BYTES:
@@ -150,42 +150,42 @@ class EngineBucket:
         return self._prefix + escape(key)
 
     async def get(self, key: str) -> BucketEntry | None:
-        message = await self._last(self._subject(key))
+        message = await self._get_last_message(self._validated_subject(key))
         if message is None or _is_tombstone(message.headers):
             return None
         assert message.seq is not None
         return BucketEntry(key=key, value=message.data or b"", revision=message.seq)
 
     async def create(self, key: str, value: bytes) -> int:
-        subject, expected = self._subject(key, value), 0
+        subject, expected = self._validated_subject(key, value), 0
         for _ in range(5):
             try:
                 return await self._write(subject, value, {_EXPECTED: str(expected)})
             except WrongRevision:
-                message = await self._last(subject)
+                message = await self._get_last_message(subject)
                 if message is not None and not _is_tombstone(message.headers):
                     raise KeyTaken(key) from None
                 expected = message.seq or 0 if message is not None else 0
         raise ClusterUnavailable(f"creating in {self._name}: others kept creating and deleting the same key")
 
     async def put(self, key: str, value: bytes) -> int:
-        return await self._write(self._subject(key, value), value, {})
+        return await self._write(self._validated_subject(key, value), value, {})
 
     async def update(self, key: str, value: bytes, revision: int) -> int:
-        subject = self._subject(key, value)
+        subject = self._validated_subject(key, value)
         if revision <= 0:
             raise WrongRevision(key)
         return await self._write(subject, value, {_EXPECTED: str(revision)})
 
     async def delete(self, key: str, revision: int | None = None) -> None:
-        headers = self._tombstone()
+        headers = self._tombstone_headers()
         if revision is not None:
             if revision <= 0:
                 raise WrongRevision(key)
             headers[_EXPECTED] = str(revision)
-        await self._write(self._subject(key), b"", headers)
+        await self._write(self._validated_subject(key), b"", headers)
 
-    def _tombstone(self) -> dict[str, str]:
+    def _tombstone_headers(self) -> dict[str, str]:
         headers = {"KV-Operation": "DEL"}
         if self._config.max_age is None:
             headers["Nats-TTL"] = str(TOMBSTONE_S)
@@ -194,28 +194,28 @@ class EngineBucket:
     async def write(self, writes: Sequence[BucketWrite]) -> list[int]:
         if not 0 < len(writes) <= MAX_TOGETHER:
             raise CoordinationError(f"{len(writes)} keys cannot be written together")
-        messages = [self._message(write) for write in writes]
+        messages = [self._build_message(write) for write in writes]
         for pause_s in _CONFLICT_PAUSES_S:
             try:
                 last = await self._write(*messages[-1], before=messages[:-1])
             except WrongRevision:
-                await self._check(writes, messages)
+                await self._check_revisions(writes, messages)
                 await asyncio.sleep(pause_s)
             else:
                 return list(range(last - len(writes) + 1, last + 1))
         raise ClusterUnavailable(f"writing to {self._name}: others kept writing to the same keys")
 
-    def _message(self, write: BucketWrite) -> Message:
+    def _build_message(self, write: BucketWrite) -> Message:
         headers = {_EXPECTED: str(write.revision)}
         if write.value is None:
-            headers |= self._tombstone()
-        return self._subject(write.key, write.value or b""), write.value or b"", headers
+            headers |= self._tombstone_headers()
+        return self._validated_subject(write.key, write.value or b""), write.value or b"", headers
 
-    async def _check(self, writes: Sequence[BucketWrite], messages: Sequence[Message]) -> None:
+    async def _check_revisions(self, writes: Sequence[BucketWrite], messages: Sequence[Message]) -> None:
         """Raises `Conflict` with the keys that have another revision. Updates the headers for keys that were deleted."""
         wrong = set()
-        found = await asyncio.gather(*(self._last(subject) for subject, _, _ in messages))
-        for write, (_, _, headers), last in zip(writes, messages, found, strict=True):
+        last_messages = await asyncio.gather(*(self._get_last_message(subject) for subject, _, _ in messages))
+        for write, (_, _, headers), last in zip(writes, messages, last_messages, strict=True):
             present = last.seq or 0 if last is not None and not _is_tombstone(last.headers) else 0
             if present != write.revision:
                 wrong.add(write.key)
@@ -231,9 +231,9 @@ class EngineBucket:
         try:
             revision = await self._try_write(subject, value, headers, before)
         except ClusterUnavailable:
-            self._connection.note_write(was_taken=False)
+            self._connection.record_write_result(was_taken=False)
             raise
-        self._connection.note_write(was_taken=True)
+        self._connection.record_write_result(was_taken=True)
         return revision
 
     async def _try_write(
@@ -253,7 +253,7 @@ class EngineBucket:
                     self._made_in = None
                 raise
 
-    async def _last(self, subject: str) -> RawStreamMsg | None:
+    async def _get_last_message(self, subject: str) -> RawStreamMsg | None:
         session = await self.ready()
         with session.operation(f"reading from {self._name}"):
             try:
@@ -267,10 +267,10 @@ class EngineBucket:
                 raise
 
     async def entries(self) -> list[BucketEntry]:
-        last = await self._last(f"{self._prefix}*")
+        last = await self._get_last_message(f"{self._prefix}*")
         minimum = last.seq or 0 if last is not None and self._is_readable(last) else 0
         session = await self.ready()
-        return await present_entries(self._follow(session, Stop()), self._name, minimum)
+        return await collect_current_entries(self._stream_changes(session, Stop()), self._name, minimum)
 
     def _is_readable(self, message: RawStreamMsg) -> bool:
         """False for a message that a watch ignores: waiting for it would never end."""
@@ -296,16 +296,16 @@ class EngineBucket:
                     after,
                     0,
                 )  # the list of keys is one message, which a slow link may never deliver
-                present = await self._keys(session) if since else set()
-                async with aclosing(self._follow(session, stop, since)) as changes:
-                    async for change in without_ghosts(changes, delivered, present):
+                present = await self._list_keys(session) if since else set()
+                async with aclosing(self._stream_changes(session, stop, since)) as changes:
+                    async for change in with_missed_removals(changes, delivered, present):
                         yield change
             except ClusterUnavailable as error:
                 log.debug("Watching %s: %s", self._name, error)
             if not await self._connection.pause_before_retry(stop):
                 return
 
-    async def _keys(self, session: EngineSession) -> set[str]:
+    async def _list_keys(self, session: EngineSession) -> set[str]:
         """The keys of all entries that can be watched, and of recent deletions."""
         keys: set[str] = set()
         with session.operation(f"listing the keys of {self._name}"):
@@ -316,12 +316,12 @@ class EngineBucket:
                 fields = orjson.loads(answer.data)
                 if "error" in fields:
                     raise nats.js.errors.APIError.from_error(fields["error"])
-                found = fields["state"].get("subjects") or {}
-                keys.update([unescape(subject[len(self._prefix) :]) for subject in found])
-                if not found or len(keys) >= fields.get("total", 0):
+                subjects = fields["state"].get("subjects") or {}
+                keys.update([unescape(subject[len(self._prefix) :]) for subject in subjects])
+                if not subjects or len(keys) >= fields.get("total", 0):
                     return keys
 
-    async def _follow(
+    async def _stream_changes(
         self, session: EngineSession, stop: Stop, after: int = 0
     ) -> AsyncGenerator[Change, None]:
         """All entries, or the changes `after` a revision, then `CaughtUp`, then changes.
@@ -329,25 +329,25 @@ class EngineBucket:
         Ends when the consumer is lost or silent, or at `stop`.
         """
         stream, subjects = str(self._config.name), f"{self._prefix}*"
-        ending = start(_until_lost(session, stop), name="coordination.ending")
+        ending = start(_wait_until_lost(session, stop), name="coordination.ending")
         feed, inbox = MessageFeed(ending), session.client.new_inbox()
         consumer, subscription, paged_to = "", None, 0
         try:
             info = await self._add_consumer(session, inbox, after)  # it sends nothing before the subscription
             if (info.num_pending or 0) > MAX_UNPACED_ENTRIES:
-                await end_consumer(session, stream, info.name, None)
+                await close_consumer(session, stream, info.name, None)
                 transfers = self._connection.transfers
                 async with aclosing(
                     read_backlog(session, transfers, MessageFeed(ending), stream, subjects, after)
                 ) as backlog:
                     async for paged_to, message in backlog:
-                        if (change := self._change(message, paged_to)) is not None:
+                        if (change := self._decode_change(message, paged_to)) is not None:
                             yield change
                 info = await self._add_consumer(session, inbox, paged_to or after)
             consumer = info.name
             with session.operation(f"watching {self._name}"):
                 subscription = await session.client.subscribe(inbox, cb=feed.take)
-            async with aclosing(self._read(session, feed, info.num_pending or 0)) as changes:
+            async with aclosing(self._read_feed(session, feed, info.num_pending or 0)) as changes:
                 async for change in changes:
                     if (
                         isinstance(change, CaughtUp) or change.revision > paged_to
@@ -356,7 +356,7 @@ class EngineBucket:
         finally:
             await feed.end()
             if subscription is not None:
-                await end_consumer(session, stream, consumer, subscription)
+                await close_consumer(session, stream, consumer, subscription)
 
     async def _add_consumer(self, session: EngineSession, inbox: str, after: int) -> ConsumerInfo:
         with session.operation(f"watching {self._name}"):
@@ -368,7 +368,7 @@ class EngineBucket:
                 self._made_in = None
                 raise nats.js.errors.NoStreamResponseError from error
 
-    async def _read(
+    async def _read_feed(
         self, session: EngineSession, feed: MessageFeed, awaited: int
     ) -> AsyncGenerator[Change, None]:
         received, is_caught_up = 0, awaited == 0
@@ -377,23 +377,23 @@ class EngineBucket:
         while (message := await feed.next()) is not None:
             status = (message.headers or {}).get("Status")
             if status is not None:
-                if status != "100" or not await answer_control(session, message, received):
+                if status != "100" or not await handle_control_message(session, message, received):
                     return
                 if not is_caught_up and is_idle(message):  # the awaited entries have expired
                     is_caught_up = True
                     yield CaughtUp()
                 continue
-            revision, consumed, pending = delivery(message.reply)
+            revision, consumed, pending = parse_delivery_info(message.reply)
             if consumed != received + 1:
                 return
             received = consumed
-            if (change := self._change(message, revision)) is not None:
+            if (change := self._decode_change(message, revision)) is not None:
                 yield change
             if not is_caught_up and (received >= awaited or pending == 0):
                 is_caught_up = True
                 yield CaughtUp()
 
-    def _change(self, message: Msg, revision: int) -> Change | None:
+    def _decode_change(self, message: Msg, revision: int) -> Change | None:
         try:
             key = unescape(message.subject[len(self._prefix) :])
         except PeerError:
@@ -404,7 +404,7 @@ class EngineBucket:
         return BucketEntry(key=key, value=message.data, revision=revision)
 
 
-async def _until_lost(session: EngineSession, stop: Stop) -> None:
+async def _wait_until_lost(session: EngineSession, stop: Stop) -> None:
     await first_of(session.lost.wait(), stop.wait())
 
 

@@ -76,9 +76,9 @@ class CallServer:
             return await gateway(unescape(asking), unescape(command), data)
 
         if len(self._requests) >= MAX_GATEWAY_REQUESTS:
-            await self._refuse(message, "Too many requests of restricted nodes at a time")
+            await self._refuse_call(message, "Too many requests of restricted nodes at a time")
         else:
-            self._requests.start(self._answer(message, "gate", answer), name="gate")
+            self._requests.start(self._handle_call(message, "gate", answer), name="gate")
 
     async def _on_call(self, message: Msg) -> None:
         try:
@@ -87,19 +87,19 @@ class CallServer:
             command = ""
         answer = self.answers.get(command)
         if answer is None:
-            await self._refuse(message, f"Unknown command: {printable(command)}")
+            await self._refuse_call(message, f"Unknown command: {printable(command)}")
         elif len(self._calls) >= MAX_CALLS:
-            await self._refuse(message, "Too many calls at a time")
+            await self._refuse_call(message, "Too many calls at a time")
         else:
-            self._calls.start(self._answer(message, command, answer), name=command)
+            self._calls.start(self._handle_call(message, command, answer), name=command)
 
-    async def _refuse(self, message: Msg, text: str) -> None:
+    async def _refuse_call(self, message: Msg, text: str) -> None:
         self.refused += 1
         if self._log_limit.allows(f"refused {text}", self._clock.monotonic()):
             log.warning("Refused a call: %s", text)
         await _respond(message, calls.encode_refusal(Refused(text)))
 
-    async def _answer(self, message: Msg, command: str, answer: Answer) -> None:
+    async def _handle_call(self, message: Msg, command: str, answer: Answer) -> None:
         try:
             data = await answer(message.data)
             check_size(data)

@@ -27,14 +27,14 @@ class CallRefusal(Struct, frozen=True, forbid_unknown_fields=True):
     text: str
 
 
-def subject(node: str, command: str) -> str:
+def call_subject(node: str, command: str) -> str:
     """The subject for calls of `command` at `node`."""
     if not node or not command:
         raise CoordinationError("a call needs a node and a command")
     return f"node.{escape(node)}.{escape(command)}"
 
 
-def issued_subject(node: str, command: str) -> str:
+def restricted_call_subject(node: str, command: str) -> str:
     """The same subject for a restricted node."""
     return f"issued.{escape(node)}.{escape(command)}"
 

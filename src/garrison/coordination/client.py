@@ -74,14 +74,14 @@ class EngineLink(EngineConnection):
 
     async def bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
         if (bucket := self._buckets.get(name)) is None:
-            bucket = EngineBucket(self, _checked_name(name), ttl_s, self.replicas)
+            bucket = EngineBucket(self, _validate_name(name), ttl_s, self.replicas)
             await bucket.ready()
             bucket = self._buckets.setdefault(name, bucket)
         return bucket
 
     async def files(self, name: str) -> FileStore:
         if (files := self._stores.get(name)) is None:
-            files = EngineFiles(self, _checked_name(name), self.replicas)
+            files = EngineFiles(self, _validate_name(name), self.replicas)
             await files.ready()
             files = self._stores.setdefault(name, files)
         return files
@@ -93,13 +93,13 @@ class EngineLink(EngineConnection):
         """
         session = self.session()
         with session.operation(f"reading the replicas of {bucket}"):
-            info = await session.streams.stream_info(f"KV_{_checked_name(bucket)}")
+            info = await session.streams.stream_info(f"KV_{_validate_name(bucket)}")
         if info.cluster is None:
             return {}
-        lags = {_node_of(info.cluster.leader or ""): 0} if info.cluster.leader else {}
+        lags = {_decode_node_name(info.cluster.leader or ""): 0} if info.cluster.leader else {}
         for peer in info.cluster.replicas or []:
             if peer.name:
-                lags[_node_of(peer.name)] = -1 if peer.offline else int(peer.lag or 0)
+                lags[_decode_node_name(peer.name)] = -1 if peer.offline else int(peer.lag or 0)
         return lags
 
     async def streams(self) -> tuple[StreamState, ...]:
@@ -107,7 +107,7 @@ class EngineLink(EngineConnection):
         session = self.session()
         with session.operation("listing the engine's streams"):
             infos = await session.streams.streams_info()
-        return tuple(_state_of(info) for info in infos)
+        return tuple(_to_stream_state(info) for info in infos)
 
     async def replicate(self, stream: str, replicas: int) -> None:
         """Sets the number of members that keep the stream; the engine chooses the members."""
@@ -119,7 +119,7 @@ class EngineLink(EngineConnection):
     async def transfer_leadership(self, bucket: str) -> None:
         if len(self._members) < 3:
             return
-        session, stream = self.session(), f"KV_{_checked_name(bucket)}"
+        session, stream = self.session(), f"KV_{_validate_name(bucket)}"
         with session.operation(f"moving the leader of {bucket}"):
             info = await session.streams.stream_info(stream)
             if info.cluster is None or info.cluster.leader != escape(self.node_name):
@@ -171,10 +171,10 @@ class EngineLink(EngineConnection):
         with session.operation(f"calling {command}"):
             try:
                 try:
-                    subject = calls.subject(node, command)
+                    subject = calls.call_subject(node, command)
                     message = await self._request(session, subject, data, timeout_s)
                 except nats.errors.NoRespondersError:
-                    subject = calls.issued_subject(node, command)
+                    subject = calls.restricted_call_subject(node, command)
                     message = await self._request(session, subject, data, timeout_s)
             except nats.errors.NoRespondersError as error:
                 raise NodeUnavailable(f"node {printable(node)} is not there") from error
@@ -202,17 +202,17 @@ class EngineLink(EngineConnection):
         self._calls.gateway = gateway
 
 
-def _state_of(info: StreamInfo) -> StreamState:
+def _to_stream_state(info: StreamInfo) -> StreamState:
     keepers: dict[str, bool] = {}
     if info.cluster is not None:
         if info.cluster.leader:
-            keepers[_node_of(info.cluster.leader)] = True
+            keepers[_decode_node_name(info.cluster.leader)] = True
         for peer in info.cluster.replicas or []:
-            keepers[_node_of(peer.name or "")] = bool(peer.current) and not peer.offline
+            keepers[_decode_node_name(peer.name or "")] = bool(peer.current) and not peer.offline
     return StreamState(name=info.config.name or "", replicas=info.config.num_replicas or 1, keepers=keepers)
 
 
-def _node_of(server: str) -> str:
+def _decode_node_name(server: str) -> str:
     try:
         return unescape(server)
     except PeerError:
@@ -226,7 +226,7 @@ async def _unsubscribe(subscription: Any) -> None:
         pass  # the subscription ended with the session
 
 
-def _checked_name(name: str) -> str:
+def _validate_name(name: str) -> str:
     if not _NAME.fullmatch(name):
         raise CoordinationError("a bucket's name has 1 to 64 letters, digits, _ or -")
     return name

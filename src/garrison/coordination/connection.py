@@ -15,7 +15,7 @@ from nats.aio.client import Client
 
 from garrison.coordination.call_server import CallServer
 from garrison.coordination.identity.certificates import IdentityFiles
-from garrison.coordination.nats.conf import host_port
+from garrison.coordination.nats.conf import format_host_port
 from garrison.coordination.session import (
     EngineSession,
     IdentityRejected,
@@ -25,7 +25,7 @@ from garrison.coordination.session import (
 )
 from garrison.coordination.transfer import Transfers
 from garrison.core.clock import Clock
-from garrison.core.connect import race
+from garrison.core.connect import race_attempts
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.limits.rate import RateLimit
@@ -94,8 +94,8 @@ class EngineConnection:
 
     def set_members(self, members: Sequence[str], own: str | None, *, replicas: int) -> None:
         """Sets the members for the next session, and the number of replicas of new tables."""
-        self._members = [host_port(member, self._port) for member in members]
-        self._own = host_port(own, self._port) if own is not None else None
+        self._members = [format_host_port(member, self._port) for member in members]
+        self._own = format_host_port(own, self._port) if own is not None else None
         self.replicas = replicas
 
     async def run(self, stop: Stop) -> None:
@@ -123,13 +123,13 @@ class EngineConnection:
         try:
             return await open_session(member, self.node_name, context, self._clock, self._inbox)
         except Unreachable as error:
-            self._note_unreachable(member, error)
+            self._report_unreachable(member, error)
             raise
 
     async def _stay_connected(self, members: Sequence[str], stop: Stop) -> bool:
         """Keeps one session with the fastest of `members` until it is lost or `stop`; False when there was none."""
         try:
-            session = await race(
+            session = await race_attempts(
                 members,
                 self._open_session,
                 lambda slower: start(slower.close(), name="close session"),
@@ -140,17 +140,17 @@ class EngineConnection:
             return False
         try:
             await self._calls.listen(session)  # before other nodes see this one as connected
-            self._use(session)
+            self._activate_session(session)
             await first_of(session.lost.wait(), stop.wait())
             return True
         except CoordinationError as error:
             log.warning("The cluster engine at %s cannot be used: %s", session.member, error)
             return False
         finally:
-            self._leave(session, stop)
+            self._drop_session(session, stop)
             await session.close()
 
-    def _note_unreachable(self, member: str, error: Unreachable) -> None:
+    def _report_unreachable(self, member: str, error: Unreachable) -> None:
         is_refused, now = isinstance(error, IdentityRejected), self._clock.monotonic()
         if is_refused and not self.refusal:
             self.refusal = self._refusal_text()
@@ -164,7 +164,7 @@ class EngineConnection:
             "the cluster rejects this node: <key> and <name> in its <cluster> must equal those of the members"
         )
 
-    def _use(self, session: EngineSession) -> None:
+    def _activate_session(self, session: EngineSession) -> None:
         self._session = session
         self._no_write_since = None
         if address := session.client.local_address():
@@ -172,7 +172,7 @@ class EngineConnection:
         self.connected.set()
         log.info("Connected to the cluster engine at %s", session.member)
 
-    def _leave(self, session: EngineSession, stop: Stop) -> None:
+    def _drop_session(self, session: EngineSession, stop: Stop) -> None:
         if self._session is not session:
             return
         self._session = None
@@ -185,7 +185,7 @@ class EngineConnection:
         """See `ClusterLink.is_connected`."""
         return self._session is not None and not self._session.lost.is_set()
 
-    def note_write(self, *, was_taken: bool) -> None:
+    def record_write_result(self, *, was_taken: bool) -> None:
         """Notes if the engine took a write."""
         if was_taken:
             self._no_write_since = None

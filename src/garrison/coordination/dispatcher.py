@@ -30,7 +30,7 @@ from garrison.core.rpc import (
     decode_request,
     encode,
     encode_answer,
-    plain,
+    to_json_values,
 )
 
 MASTER_WITHIN_S = 12.0
@@ -73,15 +73,15 @@ async def gather_answers(request: Mapping[str, Awaitable[A]]) -> Gathered[A]:
     """Wait for all answers at once. The failure of one does not hide the others."""
     answers: dict[str, A] = {}
     failures: dict[str, GarrisonError] = {}
-    for name, found in zip(
+    for name, outcome in zip(
         request, await asyncio.gather(*request.values(), return_exceptions=True), strict=True
     ):
-        if isinstance(found, GarrisonError):
-            failures[name] = found
-        elif isinstance(found, BaseException):
-            raise found
+        if isinstance(outcome, GarrisonError):
+            failures[name] = outcome
+        elif isinstance(outcome, BaseException):
+            raise outcome
         else:
-            answers[name] = found
+            answers[name] = outcome
     return Gathered(answers, failures)
 
 
@@ -92,7 +92,9 @@ async def call_node(link: ClusterLink, node: str, request: Request[A], within_s:
     """
     row = TABLE[type(request)]
     name, sent = (
-        (API_CALL, ApiEnvelope(row.name, plain(request))) if row.via is Via.API else (row.call_name, request)
+        (API_CALL, ApiEnvelope(row.name, to_json_values(request)))
+        if row.via is Via.API
+        else (row.call_name, request)
     )
     try:
         return decode_answer(request, await link.call(node, name, encode(sent), within_s or row.within_s))
@@ -118,9 +120,9 @@ class Dispatcher:
                 if kind := HANDLERS.get(method):
                     self._handlers[kind] = partial(method, owner)
                     if Via.CALL in TABLE[kind].via:
-                        self._link.serve(TABLE[kind].call_name, partial(self._answer, kind))
+                        self._link.serve(TABLE[kind].call_name, partial(self._handle_request, kind))
 
-    def add_arrival(self, kind: type[Request[Any]], wait: Callable[[Any], Awaitable[None]]) -> None:
+    def add_replication_wait(self, kind: type[Request[Any]], wait: Callable[[Any], Awaitable[None]]) -> None:
         """Let `run` call `wait` with such a command after the master's answer, so that a caller reads its own change."""
         self._arrivals[kind] = wait
 
@@ -128,7 +130,7 @@ class Dispatcher:
         """Return the questions that this node answers on this way, by name."""
         return {TABLE[kind].name: kind for kind in self._handlers if via in TABLE[kind].via}
 
-    async def _answer(self, kind: type[Request[Any]], data: bytes) -> bytes:
+    async def _handle_request(self, kind: type[Request[Any]], data: bytes) -> bytes:
         question = decode_request(data, kind)
         return encode_answer(question, await self._handlers[kind](question))
 

@@ -60,7 +60,7 @@ class EngineFiles:
                 self._made_in = session
         return session
 
-    def _store(self, session: EngineSession) -> ObjectStore:
+    def _open_object_store(self, session: EngineSession) -> ObjectStore:
         return ObjectStore(name=self._name, stream=self._stream, js=session.streams)
 
     async def put(self, content: bytes) -> str:
@@ -68,13 +68,13 @@ class EngineFiles:
             raise CoordinationError(f"{len(content)} bytes are more than {MAX_FILE_BYTES}")
         hashed, size = hashlib.sha256(content), len(content)
         digest, session = hashed.hexdigest(), await self.ready()
-        present = await self._describe(session, digest)
+        present = await self._get_object_info(session, digest)
         if present is not None and present.size == size:
             return digest
         nuid = session.client.new_inbox().rpartition(".")[2]
-        writer = ObjectWriter(self._connection, self._stream, self._chunks(nuid), content)
+        writer = ObjectWriter(self._connection, self._stream, self._chunk_subject(nuid), content)
         try:
-            await self._connection.transfers.run(self._transfer(digest, writer, size, CHUNK_BYTES))
+            await self._connection.transfers.run(self._build_transfer(digest, writer, size, CHUNK_BYTES))
             session = self._connection.session()
             with session.operation(f"storing a file in {self._name}"):
                 chunks = await writer.count_chunks(session)
@@ -97,8 +97,8 @@ class EngineFiles:
 
     async def get(self, digest: str) -> bytes:
         transfers = self._connection.transfers
-        with transfers.noting_failures(digest):
-            description = await self._describe(await self.ready(), digest)
+        with transfers.recording_failures(digest):
+            description = await self._get_object_info(await self.ready(), digest)
             if description is None:
                 raise CoordinationError(f"no file with digest {digest}")
             size = description.size or 0
@@ -107,16 +107,16 @@ class EngineFiles:
                 raise CoordinationError(f"the file {digest} has a damaged description")
             if not size and digest == _EMPTY_DIGEST:
                 return b""
-            subject = self._chunks(str(description.nuid))
+            subject = self._chunk_subject(str(description.nuid))
             reader = ObjectReader(self._connection, self._stream, subject, size, chunk_bytes)
-            transfer = self._transfer(digest, reader, size, chunk_bytes)
+            transfer = self._build_transfer(digest, reader, size, chunk_bytes)
             transfer.sha256 = digest
             try:
                 return await transfers.read(transfer)
             finally:
                 await reader.close()
 
-    def _transfer(
+    def _build_transfer(
         self, digest: str, side: ObjectReader | ObjectWriter, size: int, chunk_bytes: int
     ) -> Transfer:
         return Transfer(
@@ -129,13 +129,13 @@ class EngineFiles:
             unit_bytes=chunk_bytes,
         )
 
-    def _chunks(self, nuid: str) -> str:
+    def _chunk_subject(self, nuid: str) -> str:
         return f"$O.{self._name}.C.{nuid}"
 
-    async def _describe(self, session: EngineSession, digest: str) -> ObjectInfo | None:
+    async def _get_object_info(self, session: EngineSession, digest: str) -> ObjectInfo | None:
         with session.operation(f"reading from {self._name}"):
             try:
-                return await self._store(session).get_info(_checked(digest))
+                return await self._open_object_store(session).get_info(_validate_digest(digest))
             except nats.js.errors.NotFoundError:
                 return None
 
@@ -143,12 +143,12 @@ class EngineFiles:
         session = await self.ready()
         with session.operation(f"deleting a file from {self._name}"):
             try:
-                await self._store(session).delete(_checked(digest))
+                await self._open_object_store(session).delete(_validate_digest(digest))
             except nats.js.errors.NotFoundError:
                 pass
 
 
-def _checked(digest: str) -> str:
+def _validate_digest(digest: str) -> str:
     if not _DIGEST.fullmatch(digest):
         raise CoordinationError("not a SHA-256 digest")
     return digest

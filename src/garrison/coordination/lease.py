@@ -22,7 +22,7 @@ import logging
 from collections.abc import Callable, Sequence
 
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
-from garrison.coordination.terms import How, note_term
+from garrison.coordination.terms import How, record_term
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, KeyTaken, WrongRevision
 from garrison.core.log import printable
@@ -124,49 +124,49 @@ class Lease:
         try:
             while True:
                 if self._is_candidate:
-                    await self._attempt()
+                    await self._attempt_with_timeout()
                 if not await pause(self._clock, RENEW_S if self._owns else CHECK_S, stop):
                     break
         finally:
             await self.step_down()
             await task_set.end()
 
-    async def _attempt(self) -> None:
+    async def _attempt_with_timeout(self) -> None:
         try:
             async with asyncio.timeout(TRY_WITHIN_S), self._writing:
-                await self._try()
+                await self._acquire_or_renew()
         except (CoordinationError, TimeoutError) as error:
             log.debug("lease not renewed: %s", error)
             if self._owns and not self.is_held():
-                self._lose("it could not be renewed in time")
+                self._mark_lost("it could not be renewed in time")
             return
         if self._owns:
-            await self._do_duties()
+            await self._run_master_duties()
 
-    async def _do_duties(self) -> None:
+    async def _run_master_duties(self) -> None:
         """Writes the journal of terms and moves stream leaders away. A failure is repeated at the next turn."""
         now = self._clock.monotonic()
         try:
             async with asyncio.timeout(TRY_WITHIN_S):
                 if self._unnoted is not None:
                     since, how, former = self._unnoted
-                    await note_term(self._link, self._link.node_name, since, how, former)
+                    await record_term(self._link, self._link.node_name, since, how, former)
                     self._unnoted = None
                 if now >= self._leaders_due:
                     self._leaders_due = now + LEADERS_EVERY_S
                     # If the master's host is lost, these buckets still have a leader and can be written at once.
                     for name in self._stream_leaders:
-                        await self._lead_elsewhere(name)
+                        await self._transfer_leadership(name)
         except (CoordinationError, TimeoutError) as error:
             log.debug("the journal of terms is written later: %s", error)
 
-    async def _lead_elsewhere(self, name: str) -> None:
+    async def _transfer_leadership(self, name: str) -> None:
         try:
             await self._link.transfer_leadership(name)
         except CoordinationError as error:
             log.debug("the leader of %s was not moved: %s", name, error)
 
-    async def _try(self) -> None:
+    async def _acquire_or_renew(self) -> None:
         bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
         now = self._clock.monotonic()
         if self._first_try_at is None:
@@ -180,7 +180,7 @@ class Lease:
         began = self._clock.monotonic()
         revision = await self._overwrite(bucket, self._value())
         if revision is None:
-            self._lose("another node holds it")
+            self._mark_lost("another node holds it")
         else:
             self._revision, self._renewed_at = revision, began
 
@@ -213,35 +213,35 @@ class Lease:
         self._renewed_at, self._owns = began, True
         log.info("This node (%s) is the master now", self._link.node_name)
         self._former = self._link.node_name
-        self._become(self._link.node_name)
+        self._set_holder(self._link.node_name)
         self._unnoted = (self._clock.now().timestamp(), how, former if former != self._link.node_name else "")
 
     async def _read_entry(self, bucket: Bucket) -> None:
         """Reads the present entry, because the watch is behind."""
         entry = await bucket.get(KEY)
         if entry is not None and entry.revision > self._seen_revision:
-            self._see(entry)
+            self._apply_entry(entry)
         elif entry is None:
             self._seen_revision = 0
 
-    def _see(self, entry: BucketEntry) -> None:
+    def _apply_entry(self, entry: BucketEntry) -> None:
         self._seen_revision, self._seen_at = entry.revision, self._clock.monotonic()
-        node, instance = _holder_of(entry.value)
+        node, instance = _decode_holder(entry.value)
         self._is_offered = instance == OFFERED and node == self._link.node_name
         if instance != OFFERED and node is not None:
             self._former = node
         if not self._owns:
-            self._become(node)
+            self._set_holder(node)
 
-    def _lose(self, why: str) -> None:
+    def _mark_lost(self, why: str) -> None:
         self._owns = False
         log.warning("This node is no longer the master: %s", why)
-        self._become(None)
+        self._set_holder(None)
 
     def _value(self) -> bytes:
-        return _value_of(self._link.node_name, self._instance)
+        return _encode_holder(self._link.node_name, self._instance)
 
-    def _become(self, holder: str | None) -> None:
+    def _set_holder(self, holder: str | None) -> None:
         if holder != self._holder:
             self._holder = holder
             for listener in self._listeners:
@@ -260,9 +260,9 @@ class Lease:
                     await bucket.delete(KEY, self._revision)
             except (CoordinationError, TimeoutError) as error:
                 log.debug("lease not returned, it expires: %s", error)
-            self._become(None)
+            self._set_holder(None)
 
-    async def hand_to(self, node: str) -> None:
+    async def offer_to(self, node: str) -> None:
         """Offers the lease to `node`, which takes it at once. If it does not, other candidates take it after
         TAKE_AFTER_S."""
         async with self._writing:
@@ -271,8 +271,8 @@ class Lease:
             self._owns = False
             self._stepping_down_until = self._clock.monotonic() + TAKE_AFTER_S + RENEW_S
             bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
-            await self._overwrite(bucket, _value_of(node, OFFERED))
-            self._become(None)
+            await self._overwrite(bucket, _encode_holder(node, OFFERED))
+            self._set_holder(None)
 
     async def _follow(self, stop: Stop) -> None:
         await follow(self._clock, self._watch_table, stop, name="lease")
@@ -282,18 +282,18 @@ class Lease:
         async for change in bucket.watch(stop):
             if isinstance(change, BucketEntry):
                 if change.revision > self._seen_revision:
-                    self._see(change)
+                    self._apply_entry(change)
             elif not isinstance(change, CaughtUp):
                 self._seen_revision = 0
                 if not self._owns:
-                    self._become(None)
+                    self._set_holder(None)
 
 
-def _value_of(node: str, instance: str) -> bytes:
+def _encode_holder(node: str, instance: str) -> bytes:
     return json.dumps({"node": node, "instance": instance}).encode()
 
 
-def _holder_of(value: bytes) -> tuple[str | None, str]:
+def _decode_holder(value: bytes) -> tuple[str | None, str]:
     """The node and the instance of the lease; (None, "") for an unknown form."""
     try:
         fields = json.loads(value)

@@ -21,7 +21,12 @@ from nats.aio.subscription import Subscription
 
 from garrison.coordination.connection import EngineConnection
 from garrison.coordination.session import READY_WAIT_S, EngineSession
-from garrison.coordination.stream_reader import END_WITHIN_S, add_pull_consumer, delivery, end_consumer
+from garrison.coordination.stream_reader import (
+    END_WITHIN_S,
+    add_pull_consumer,
+    close_consumer,
+    parse_delivery_info,
+)
 from garrison.coordination.transfer import Chunk
 from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.tasks import run_all
@@ -99,7 +104,7 @@ class ObjectReader:
             await session.client.publish(subject, b"%d" % count, reply=subscription.subject)
             await session.wait_for(asyncio.wait(futures), timeout_s)
         messages: list[Msg] = [future.result() for future in futures]
-        sequences = [delivery(message.reply) for message in messages]
+        sequences = [parse_delivery_info(message.reply) for message in messages]
         if [number for _, number, _ in sequences] != list(numbers):
             raise ClusterUnavailable(f"reading from {self._stream}: a chunk was lost")
         index = offset // self._chunk_bytes
@@ -111,7 +116,7 @@ class ObjectReader:
         """Delete the consumer."""
         if self._open is not None:
             (session, consumer, subscription), self._open = self._open, None
-            await end_consumer(session, self._stream, consumer, subscription)
+            await close_consumer(session, self._stream, consumer, subscription)
 
 
 class ObjectWriter:
@@ -131,7 +136,7 @@ class ObjectWriter:
         session = self._connection.session()
         if self._connection.replicas > 1 and len(self._content) - offset >= MIN_LOCAL_BYTES:
             with session.operation(f"moving the leader of {self._stream}"):
-                await session.wait_for(self._lead_here(session), READY_WAIT_S)
+                await session.wait_for(self._move_leader_here(session), READY_WAIT_S)
         with session.operation(f"writing to {self._stream}"), suppress(nats.js.errors.NotFoundError):
             while offset:
                 last = await session.streams.get_last_msg(self._stream, self._subject)
@@ -139,7 +144,7 @@ class ObjectWriter:
                     break
                 await session.streams.delete_msg(self._stream, last.seq)
 
-    async def _lead_here(self, session: EngineSession) -> None:
+    async def _move_leader_here(self, session: EngineSession) -> None:
         """Make the connected member the leader, if it is up to date.
 
         The leader sends a copy to each other member. A distant leader would send the object back over its link twice.
@@ -169,10 +174,10 @@ class ObjectWriter:
             await session.wait_for(run_all(*writes, name="chunks"), timeout_s)
             if self._connection.replicas > 1 and len(self._content) > CHUNK_BYTES:
                 async with self._polling:
-                    await session.wait_for(self._until_replicated(session), timeout_s)
+                    await session.wait_for(self._wait_until_replicated(session), timeout_s)
         return Chunk(self._content[offset : offset + length], len(self._content))
 
-    async def _until_replicated(self, session: EngineSession) -> None:
+    async def _wait_until_replicated(self, session: EngineSession) -> None:
         while True:
             cluster = (await session.streams.stream_info(self._stream)).cluster
             if not any(

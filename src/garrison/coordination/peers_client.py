@@ -50,23 +50,23 @@ def decode_peers(text: bytes) -> tuple[CountedPeer, ...]:
     """The members from the answer of their leader; `PeerError` for anything else."""
     try:
         group = json.loads(text)["data"]["meta_cluster"]
-        own = CountedPeer(id=str(group["peer"]), node=_node(group["leader"]), is_online=True)
+        own = CountedPeer(id=str(group["peer"]), node=_decode_node_name(group["leader"]), is_online=True)
         others = group.get("replicas") or []
-        return (own, *(_peer(each) for each in others))
+        return (own, *(_decode_peer(peer_fields) for peer_fields in others))
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         raise PeerError("the engine does not list its members") from error
 
 
-def _peer(values: Mapping[str, Any]) -> CountedPeer:
+def _decode_peer(values: Mapping[str, Any]) -> CountedPeer:
     is_silent = int(values.get("active", 0)) > SILENT_AFTER_NS
     return CountedPeer(
         id=str(values["peer"]),
-        node=_node(values.get("name")),
+        node=_decode_node_name(values.get("name")),
         is_online=not (values.get("offline", False) or is_silent),
     )
 
 
-def _node(server: object) -> str:
+def _decode_node_name(server: object) -> str:
     """The node of a server's name; empty for any other name."""
     try:
         return unescape(server) if isinstance(server, str) else ""
@@ -87,19 +87,19 @@ class EnginePeers:
 
     async def all(self, member: str, authority: Authority, files: IdentityFiles) -> tuple[CountedPeer, ...]:
         """All members that count."""
-        async with self._session(member, authority, files) as session:
-            answer = await self._ask(session, MEMBERS_ASKED, {"leader_only": True})
+        async with self._open_session(member, authority, files) as session:
+            answer = await self._send_request(session, MEMBERS_ASKED, {"leader_only": True})
         try:
             return decode_peers(answer)
         except PeerError as error:
             raise CoordinationError(f"asking for the members: {error.reason}") from error
 
-    async def take_out(
+    async def remove_peer(
         self, peer: CountedPeer, member: str, authority: Authority, files: IdentityFiles
     ) -> None:
         """Removes a member that does not run any more. The other members keep its data."""
-        async with self._session(member, authority, files) as session:
-            answer = await self._ask(session, MEMBER_LEAVES, {"peer": "", "peer_id": peer.id})
+        async with self._open_session(member, authority, files) as session:
+            answer = await self._send_request(session, MEMBER_LEAVES, {"peer": "", "peer_id": peer.id})
         try:
             done = json.loads(answer).get("success") is True
         except (ValueError, AttributeError):
@@ -107,7 +107,7 @@ class EnginePeers:
         if not done:
             raise CoordinationError(f"the engine did not remove the member {peer.node or peer.id}")
 
-    async def _ask(self, session: EngineSession, subject: str, request: Mapping[str, Any]) -> bytes:
+    async def _send_request(self, session: EngineSession, subject: str, request: Mapping[str, Any]) -> bytes:
         with session.operation(f"asking {subject}"):
             message = await session.client.request(
                 subject, json.dumps(request).encode(), timeout=ANSWER_WITHIN_S
@@ -115,10 +115,10 @@ class EnginePeers:
         return bytes(message.data)
 
     @asynccontextmanager
-    async def _session(
+    async def _open_session(
         self, member: str, authority: Authority, files: IdentityFiles
     ) -> AsyncIterator[EngineSession]:
-        context = await asyncio.to_thread(self._context, authority, files)
+        context = await asyncio.to_thread(self._build_tls_context, authority, files)
         try:
             session = await open_session(member, self._node_name, context, self._clock)
         except Unreachable as error:
@@ -128,7 +128,7 @@ class EnginePeers:
         finally:
             await session.close()
 
-    def _context(self, authority: Authority, files: IdentityFiles) -> Any:
+    def _build_tls_context(self, authority: Authority, files: IdentityFiles) -> Any:
         leaf = issue_leaf(authority, self._node_name, "membership", (), self._entropy, user=MEMBERSHIP_NAME)
         with tempfile.TemporaryDirectory(dir=self._folder, prefix="membership.") as folder:
             trusted = files.authority.read_bytes()

@@ -95,18 +95,18 @@ class Presence:
         task_set = TaskSet("presence")
         task_set.start(keep_running(self._clock, self._follow, stop, name="presence"), name="follow")
         try:
-            (await first_of(self._keep_entry(stop), self._overdue(stop))).result()
+            (await first_of(self._refresh_periodically(stop), self._wait_for_leave_timeout(stop))).result()
         finally:
-            (await first_of(self._leave(), self._clock.sleep(LEAVE_WITHIN_S))).result()
+            (await first_of(self._delete_entry(), self._clock.sleep(LEAVE_WITHIN_S))).result()
             await task_set.end()
 
-    async def _keep_entry(self, stop: Stop) -> None:
+    async def _refresh_periodically(self, stop: Stop) -> None:
         while True:
             done = await self._refresh()
             if not await pause(self._clock, REFRESH_S if done else RETRY_S, stop):
                 return
 
-    async def _overdue(self, stop: Stop) -> None:
+    async def _wait_for_leave_timeout(self, stop: Stop) -> None:
         await stop.wait()
         await self._clock.sleep(LEAVE_WITHIN_S)
 
@@ -123,7 +123,7 @@ class Presence:
                     self._revision = 0
                     return False
             else:
-                self._revision = await self._enter(bucket, node_info)
+                self._revision = await self._create_entry(bucket, node_info)
         except CoordinationError as error:
             log.debug("presence not refreshed: %s", error)
             return False
@@ -134,7 +134,7 @@ class Presence:
         self._refreshed_at = self._clock.monotonic()
         return True
 
-    async def _enter(self, bucket: Bucket, node_info: NodeInfo) -> int:
+    async def _create_entry(self, bucket: Bucket, node_info: NodeInfo) -> int:
         """Return the revision of the new entry; 0 while the entry of a former process must expire first.
 
         Only a live process refreshes its entry. One at this node's own address is replaced at once, so that a restart
@@ -178,7 +178,7 @@ class Presence:
             )
             raise Refused(self.refusal, 3031)
 
-    async def _leave(self) -> None:
+    async def _delete_entry(self) -> None:
         if self._revision:
             try:
                 bucket = await self._link.bucket("nodes", ttl_s=ENTRY_S)
@@ -195,12 +195,12 @@ class Presence:
             if isinstance(change, CaughtUp):
                 self.settled.set()
             elif isinstance(change, BucketEntry):
-                self._take(change)
+                self._apply_entry(change)
             elif change.key in self._others:
                 del self._others[change.key]
                 self._notify()
 
-    def _take(self, entry: BucketEntry) -> None:
+    def _apply_entry(self, entry: BucketEntry) -> None:
         try:
             node_info = decode_node_info(entry.value)
         except PeerError as error:

@@ -117,7 +117,7 @@ class EngineSession:
         self._batches = count(1)
         self._own = client.new_inbox().rpartition(".")[2]
 
-    def next_batch(self) -> str:
+    def next_batch_id(self) -> str:
         """A unique name for a batch of messages."""
         return f"{self._own}-{next(self._batches)}"
 
@@ -127,19 +127,21 @@ class EngineSession:
         try:
             yield
         except _AWAY_ERRORS as error:
-            self._failed()
+            self._record_failure()
             raise ClusterUnavailable(
-                f"{what}: the cluster engine does not answer ({_words(error)})"
+                f"{what}: the cluster engine does not answer ({_describe_error(error)})"
             ) from error
         except nats.js.errors.APIError as error:
             if error.code == 503 or error.err_code in _AWAY_CODES:
-                self._failed()
+                self._record_failure()
                 raise ClusterUnavailable(
-                    f"{what}: the cluster engine is not ready ({_words(error)})"
+                    f"{what}: the cluster engine is not ready ({_describe_error(error)})"
                 ) from error
-            raise CoordinationError(f"{what}: the cluster engine refused ({_words(error)})") from error
+            raise CoordinationError(
+                f"{what}: the cluster engine refused ({_describe_error(error)})"
+            ) from error
         except nats.errors.Error as error:
-            raise CoordinationError(f"{what}: {_words(error)}") from error
+            raise CoordinationError(f"{what}: {_describe_error(error)}") from error
         except GarrisonError:
             raise
         else:
@@ -156,7 +158,7 @@ class EngineSession:
             result: T = (await first_of(work, fail_at_loss())).result()
         return result
 
-    def _failed(self) -> None:
+    def _record_failure(self) -> None:
         now = self._clock.monotonic()
         if self._failing_since is None:
             self._failing_since = now
@@ -222,7 +224,7 @@ _AWAY_ERRORS = (
 )
 
 
-def _words(error: BaseException) -> str:
+def _describe_error(error: BaseException) -> str:
     if isinstance(error, nats.js.errors.APIError) and error.description:
         return error.description
     return type(error).__name__
@@ -264,22 +266,22 @@ async def open_session(
     except (OSError, TimeoutError, nats.errors.Error) as error:
         await session.close()
         cause = failures[-1] if failures and isinstance(error, nats.errors.NoServersError) else error
-        raise _unreachable(cause) from error
+        raise _to_unreachable_error(cause) from error
     except asyncio.CancelledError:
         await session.close()
         raise
     return session
 
 
-def _unreachable(error: BaseException) -> Unreachable:
+def _to_unreachable_error(error: BaseException) -> Unreachable:
     if isinstance(error, ssl.SSLError):
         return IdentityRejected("TLS handshake refused: another cluster key or another cluster name")
     if "Authorization Violation" in str(error):
         return IdentityRejected("it knows no such identity")
-    return Unreachable(_reason(error))
+    return Unreachable(_describe_connect_error(error))
 
 
-def _reason(error: BaseException) -> str:
+def _describe_connect_error(error: BaseException) -> str:
     if isinstance(error, ConnectionRefusedError):
         return "nothing listens there"
     if isinstance(error, TimeoutError):

@@ -44,7 +44,7 @@ _OVERHEAD_BYTES = 200
 """Subject, reply subject and headers of one message on the connection."""
 
 
-def delivery(reply: str) -> tuple[int, int, int]:
+def parse_delivery_info(reply: str) -> tuple[int, int, int]:
     """The sequence in the stream, the sequence of the consumer, and the number of pending messages, from a reply
     subject.
 
@@ -66,7 +66,7 @@ def delivery(reply: str) -> tuple[int, int, int]:
 class MessageFeed:
     """Messages of one consumer in order, until `ending` is done.
 
-    The engine's flow control limits their number; see `answer_control`.
+    The engine's flow control limits their number; see `handle_control_message`.
     """
 
     def __init__(self, ending: asyncio.Task[None]) -> None:
@@ -166,7 +166,7 @@ async def read_backlog(
             message_bytes = _OVERHEAD_BYTES + sum(len(message.data) for _, message in page) // count
     finally:
         if subscription is not None:
-            await end_consumer(session, stream, consumer, subscription)
+            await close_consumer(session, stream, consumer, subscription)
 
 
 async def _read_page(feed: MessageFeed, received: int, count: int) -> list[tuple[int, Msg]]:
@@ -176,14 +176,14 @@ async def _read_page(feed: MessageFeed, received: int, count: int) -> list[tuple
             raise ClusterUnavailable("the cluster engine stopped sending a table")
         if message.headers and "Status" in message.headers:
             break
-        sequence, consumed, _ = delivery(message.reply)
+        sequence, consumed, _ = parse_delivery_info(message.reply)
         if consumed != received + len(page) + 1:
             raise ClusterUnavailable("an entry of a table was lost")
         page.append((sequence, message))
     return page
 
 
-async def answer_control(session: EngineSession, message: Msg, received: int) -> bool:
+async def handle_control_message(session: EngineSession, message: Msg, received: int) -> bool:
     """Answers flow control; False when a heartbeat shows that messages were lost."""
     headers = message.headers or {}
     if reply := message.reply or headers.get("Nats-Consumer-Stalled"):
@@ -198,7 +198,7 @@ def is_idle(control: Msg) -> bool:
     return not control.reply and "Nats-Consumer-Stalled" not in (control.headers or {})
 
 
-async def end_consumer(
+async def close_consumer(
     session: EngineSession, stream: str, consumer: str, subscription: Subscription | None
 ) -> None:
     """Ends the subscription and deletes the consumer. After a failure the engine deletes it later."""
@@ -223,14 +223,14 @@ async def end_consumer(
         log.debug("A watch of %s could not be ended in time", stream)
 
 
-async def present_entries(
+async def collect_current_entries(
     changes: AsyncGenerator[Change, None], name: str, minimum: int = 0
 ) -> list[BucketEntry]:
     """All entries with which `changes` begin, by key, including later changes up to the revision `minimum`.
 
     `ClusterUnavailable` when the changes end earlier, or take too long.
     """
-    found: dict[str, BucketEntry] = {}
+    entries_by_key: dict[str, BucketEntry] = {}
     is_whole, revision = False, 0
     with suppress(TimeoutError):
         async with asyncio.timeout(None) as patience, aclosing(changes):
@@ -239,16 +239,16 @@ async def present_entries(
                     is_whole = True
                     patience.reschedule(asyncio.get_running_loop().time() + OPERATION_TIMEOUT_S)
                 elif isinstance(change, BucketEntry):
-                    revision, found[change.key] = change.revision, change
+                    revision, entries_by_key[change.key] = change.revision, change
                 else:
                     revision = change.revision
-                    found.pop(change.key, None)
+                    entries_by_key.pop(change.key, None)
                 if is_whole and revision >= minimum:
-                    return sorted(found.values(), key=lambda entry: entry.key)
+                    return sorted(entries_by_key.values(), key=lambda entry: entry.key)
     raise ClusterUnavailable(f"reading {name}: the cluster engine went away")
 
 
-async def without_ghosts(
+async def with_missed_removals(
     changes: AsyncIterator[Change], delivered: set[str], present: set[str] | None = None
 ) -> AsyncIterator[Change]:
     """`changes`, with a `Removed` before `CaughtUp` for each key of `delivered` that does not exist any more.

@@ -36,7 +36,7 @@ async def store_messages(session: EngineSession, messages: Sequence[Message]) ->
     """
     if len(messages) == 1:
         ((subject, value, headers),) = messages
-        messages = [(subject, value, {**headers, "Nats-Msg-Id": session.next_batch()})]
+        messages = [(subject, value, {**headers, "Nats-Msg-Id": session.next_batch_id()})]
     for pause_s in LEADER_PAUSES_S:
         try:
             return await _publish(session, messages)
@@ -68,7 +68,7 @@ async def _publish_alone(session: EngineSession, subject: str, value: bytes, hea
 
 async def _publish_together(session: EngineSession, messages: Sequence[Message]) -> int:
     """The sequence of the last of `messages`. The engine stores all of them in a row, or none."""
-    batch = session.next_batch()
+    batch = session.next_batch_id()
     for place, (subject, value, headers) in enumerate(messages[:-1], 1):
         marked = {"Nats-Batch-Id": batch, "Nats-Batch-Sequence": str(place), **headers}
         await session.client.publish(subject, value, headers=marked)

@@ -50,7 +50,7 @@ class TableId:
     restored_at: Count = 0
     """The revision of this table at the end of the restore. Entries with higher revisions were changed since."""
 
-    def holds_for(self, copy: TableCopy) -> bool:
+    def is_continuation_of(self, copy: TableCopy) -> bool:
         """True when this table continues the copy, so that the copy has nothing newer."""
         if copy.table.id == self.id:
             return True
@@ -61,7 +61,11 @@ class TableId:
     def is_behind(self, copy: TableCopy) -> bool:
         """True when this table was restored from an older state of the same data than the copy has."""
         lineage = {copy.table.id, *copy.table.replaces, *copy.table.positions}
-        return bool(copy.position) and not self.holds_for(copy) and not lineage.isdisjoint(self.positions)
+        return (
+            bool(copy.position)
+            and not self.is_continuation_of(copy)
+            and not lineage.isdisjoint(self.positions)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +79,7 @@ class TableCopy:
         """True when both are copies of the same data, and this one has changes that the other one lacks."""
         if self.table.id == other.table.id:
             return self.position > other.position
-        return self.table.holds_for(other)
+        return self.table.is_continuation_of(other)
 
 
 def new_table_id(entropy: Entropy) -> TableId:
@@ -83,7 +87,7 @@ def new_table_id(entropy: Entropy) -> TableId:
     return TableId(id=entropy.bytes(16).hex())
 
 
-def renewed(table: TableId, lost: Iterable[TableCopy], entropy: Entropy) -> TableId:
+def renew_table_id(table: TableId, lost: Iterable[TableCopy], entropy: Entropy) -> TableId:
     """A new id for the same table. The table then replaces copies of itself, and the `lost` copies and older ones."""
     replaces, positions = list(table.replaces), dict(table.positions)
     for copy in lost:
@@ -100,12 +104,12 @@ def renewed(table: TableId, lost: Iterable[TableCopy], entropy: Entropy) -> Tabl
     )
 
 
-def filled_from(copy: TableCopy, entropy: Entropy) -> TableId:
+def table_id_from_copy(copy: TableCopy, entropy: Entropy) -> TableId:
     """The id of a table that a master fills from its own copy, without knowing whether other nodes have newer ones.
 
     The copy's table is not in `replaces`, because a node of 0.3.0 would then give up a newer copy.
     """
-    table = renewed(TableId(), [copy], entropy)
+    table = renew_table_id(TableId(), [copy], entropy)
     return replace(table, replaces=tuple(name for name in table.replaces if name != copy.table.id))
 
 
@@ -120,14 +124,15 @@ def encode_table_id(table: TableId) -> bytes:
 def decode_table_id(text: bytes) -> TableId:
     """The id; empty for an object without one, `PeerError` for anything else."""
     values = decode(text, Document)
-    found, replaced = values.get("table", ""), values.get("replaces", [])
+    raw_id, replaced = values.get("table", ""), values.get("replaces", [])
     if not isinstance(replaced, list) or len(replaced) > MAX_REPLACED:
         raise PeerError("a table's id lists too many former ids")
     if not all(
-        isinstance(each, str) and _ID.fullmatch(each) for each in [*([found] if found else []), *replaced]
+        isinstance(candidate_id, str) and _ID.fullmatch(candidate_id)
+        for candidate_id in [*([raw_id] if raw_id else []), *replaced]
     ):
         raise PeerError("a table's id is out of range")
-    members: Document = {**values, "id": found}
+    members: Document = {**values, "id": raw_id}
     return convert(members, TableId)
 
 
@@ -146,15 +151,15 @@ async def read_table_id(bucket: Bucket, key: str, entropy: Entropy) -> TableId:
             return TableId()
         except KeyTaken:
             entry = await bucket.get(key)
-    return _decoded(entry)
+    return _decode_entry(entry)
 
 
 async def stored_table_id(bucket: Bucket, key: str) -> TableId:
     """The id of the table behind `bucket`; empty when there is none."""
-    return _decoded(await bucket.get(key))
+    return _decode_entry(await bucket.get(key))
 
 
-def _decoded(entry: BucketEntry | None) -> TableId:
+def _decode_entry(entry: BucketEntry | None) -> TableId:
     return TableId() if entry is None else decode_table_id(entry.value)
 
 
@@ -166,7 +171,7 @@ async def renew_table(bucket: Bucket, key: str, lost: Sequence[TableCopy], entro
             raise ClusterUnavailable(
                 "no master has filled the cluster engine yet: run the command again in a minute"
             )
-        table = renewed(decode_table_id(entry.value), lost, entropy)
+        table = renew_table_id(decode_table_id(entry.value), lost, entropy)
         try:
             revision = await bucket.update(
                 key, entry.value, entry.revision

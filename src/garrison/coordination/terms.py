@@ -33,7 +33,7 @@ class MasterTerm:
     former: StoredName = ""
 
 
-async def note_term(link: ClusterLink, node: str, since: float, how: How, former: str) -> MasterTerm:
+async def record_term(link: ClusterLink, node: str, since: float, how: How, former: str) -> MasterTerm:
     """Writes a new term under the next number, and deletes terms beyond MAX_KEPT."""
     bucket = await link.bucket(BUCKET)
     known = [int(entry.key) for entry in await bucket.entries() if entry.key.isdigit()]
@@ -53,13 +53,13 @@ async def note_term(link: ClusterLink, node: str, since: float, how: How, former
 async def read_terms(link: ClusterLink) -> list[MasterTerm]:
     """All kept terms, the newest first."""
     entries = await (await link.bucket(BUCKET)).entries()
-    found = []
+    terms = []
     for entry in entries:
         try:
-            found.append(decode_term(entry.key, entry.value))
+            terms.append(decode_term(entry.key, entry.value))
         except PeerError:
             continue  # written by a newer version
-    return sorted(found, key=lambda term: -term.number)
+    return sorted(terms, key=lambda term: -term.number)
 
 
 def encode_term(term: MasterTerm) -> bytes:

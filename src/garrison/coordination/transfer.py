@@ -135,7 +135,7 @@ class Transfers:
         """
         self._running[id(transfer)] = transfer, self._clock.monotonic()
         try:
-            with self.noting_failures(transfer.name):
+            with self.recording_failures(transfer.name):
                 await self._move_all(transfer, take)
                 if transfer.sha256 and transfer.sha256 != transfer.hasher.hexdigest():
                     raise CoordinationError(f"the transfer of {transfer.name} has a wrong checksum")
@@ -154,11 +154,11 @@ class Transfers:
                 moved_at = now if transfer.offset > before else moved_at
                 engine_away_at = engine_away_at if isinstance(error, NodeUnavailable) else now
                 is_node_gone = now - max(moved_at, engine_away_at) >= MAX_NODE_AWAY_S
-                self._lane(transfer.peer).window.note_failure()
+                self._get_lane(transfer.peer).window.note_failure()
                 if not transfer.offset or is_node_gone or now - moved_at >= MAX_ENGINE_AWAY_S:
                     raise
                 log.debug("The transfer of %s continues at %d: %s", transfer.name, transfer.offset, error)
-                self._note_failure(transfer.name, error)
+                self._record_failure(transfer.name, error)
             await self._clock.sleep(RETRY_S)
 
     async def _move_rest(self, transfer: Transfer, take: Take | None) -> None:
@@ -185,29 +185,29 @@ class Transfers:
                 self._failures.pop(transfer.name, None)
                 max_ahead = MAX_AHEAD if len(data) == length else 1
                 if len(data) != length:
-                    await _cancel(requests)
+                    await _cancel_requests(requests)
         finally:
-            await _cancel(requests)
+            await _cancel_requests(requests)
 
     def _request_more(
         self, transfer: Transfer, requests: deque[tuple[int, asyncio.Task[Chunk]]], max_ahead: int
     ) -> None:
-        window, ahead = self._lane(transfer.peer).window, sum(length for length, _ in requests)
+        window, ahead = self._get_lane(transfer.peer).window, sum(length for length, _ in requests)
         end = transfer.max_bytes if transfer.size_bytes is None else transfer.size_bytes
         while len(requests) < max_ahead and ahead < window.size_bytes and transfer.offset + ahead < end:
             offset = transfer.offset + ahead
             length = min(window.chunk_bytes(transfer.unit_bytes), transfer.max_chunk_bytes, end - offset)
-            requests.append((length, start(self._request(transfer, offset, length), name="transfer")))
+            requests.append((length, start(self._request_chunk(transfer, offset, length), name="transfer")))
             ahead += length
 
-    async def _request(self, transfer: Transfer, offset: int, length: int) -> Chunk:
+    async def _request_chunk(self, transfer: Transfer, offset: int, length: int) -> Chunk:
         async with self.paced(transfer.peer, length) as timeout_s:
             return await transfer.move(offset, length, timeout_s)
 
     @asynccontextmanager
     async def paced(self, peer: str, size_bytes: int) -> AsyncIterator[float]:
         """Wait until the window has room for one request of about this size. Yields its timeout in seconds."""
-        lane = self._lane(peer)
+        lane = self._get_lane(peer)
         async with lane.turn:
             while lane.in_flight_bytes >= lane.window.size_bytes:
                 lane.freed.clear()
@@ -216,7 +216,7 @@ class Transfers:
         began, in_flight_bytes = self._clock.monotonic(), lane.in_flight_bytes
         try:
             yield lane.window.timeout_s
-            lane.window.note_answer(size_bytes, in_flight_bytes, self._clock.monotonic() - began)
+            lane.window.record_response(size_bytes, in_flight_bytes, self._clock.monotonic() - began)
         finally:
             lane.in_flight_bytes -= size_bytes
             lane.used_at = self._clock.monotonic()
@@ -224,9 +224,9 @@ class Transfers:
 
     def window_bytes(self, peer: str) -> int:
         """Return the size of a request that fills the link alone."""
-        return self._lane(peer).window.size_bytes
+        return self._get_lane(peer).window.size_bytes
 
-    def _lane(self, peer: str) -> _Lane:
+    def _get_lane(self, peer: str) -> _Lane:
         """An idle lane forgets its measurements, because the link may have changed since."""
         now, lane = self._clock.monotonic(), self._lanes.setdefault(peer, _Lane())
         if not lane.in_flight_bytes and now - lane.used_at > RETRY_S * 2:
@@ -234,15 +234,15 @@ class Transfers:
         return lane
 
     @contextmanager
-    def noting_failures(self, name: str) -> Iterator[None]:
+    def recording_failures(self, name: str) -> Iterator[None]:
         """Count an error inside the block as a failure of the transfer with this name. Progress ends the failure."""
         try:
             yield
         except GarrisonError as error:
-            self._note_failure(name, error)
+            self._record_failure(name, error)
             raise
 
-    def _note_failure(self, name: str, error: GarrisonError) -> None:
+    def _record_failure(self, name: str, error: GarrisonError) -> None:
         now = self._clock.monotonic()
         self._forget_old_failures()
         since = self._failures[name].since if name in self._failures else now
@@ -263,7 +263,7 @@ class Transfers:
             for transfer, began in self._running.values()
             if began <= since and transfer.size_bytes and transfer.name not in self._failures
         ]
-        return _first_few(texts, "more transfers are under way: wait for their end")
+        return _truncate_list(texts, "more transfers are under way: wait for their end")
 
     def problems(self, paths: Mapping[str, str]) -> list[str]:
         """Return a text for each transfer that keeps failing. `paths` as in `notices`."""
@@ -274,7 +274,7 @@ class Transfers:
             for name, failure in self._failures.items()
             if failure.last_at - failure.since >= FAILING_AFTER_S
         ]
-        return _first_few(texts, "more transfers keep failing: check the network and the other nodes")
+        return _truncate_list(texts, "more transfers keep failing: check the network and the other nodes")
 
 
 @dataclass(slots=True)
@@ -355,12 +355,12 @@ class TransferStore:
         self._items = {name: stored for name, stored in self._items.items() if stored.used_at > since}
 
 
-def _first_few(texts: list[str], about_rest: str) -> list[str]:
+def _truncate_list(texts: list[str], about_rest: str) -> list[str]:
     rest = len(texts) - MAX_SHOWN
     return [*texts[:MAX_SHOWN], f"{rest} {about_rest}"] if rest > 1 else texts
 
 
-async def _cancel(requests: deque[tuple[int, asyncio.Task[Chunk]]]) -> None:
+async def _cancel_requests(requests: deque[tuple[int, asyncio.Task[Chunk]]]) -> None:
     tasks = [task for _, task in requests]
     requests.clear()
     for task in tasks:

@@ -35,7 +35,7 @@ class TransferWindow:
         """Return the length of the next request, a multiple of `unit_bytes`."""
         return max(1, max(MIN_CHUNK_BYTES, self.size_bytes // 4) // unit_bytes) * unit_bytes
 
-    def note_answer(self, moved_bytes: int, in_flight_bytes: int, took_s: float) -> None:
+    def record_response(self, moved_bytes: int, in_flight_bytes: int, took_s: float) -> None:
         """Adjust the window. `in_flight_bytes` were under way when the request began, including its own."""
         self._shortest_s = min(self._shortest_s, took_s)
         fitting = in_flight_bytes * (self._shortest_s + QUEUE_S) / max(took_s, 1e-6)

@@ -67,26 +67,26 @@ class WriteBatcher:
         """Cancels all writes; their callers get `ClusterUnavailable`."""
         await self._task_set.end()
         self._is_writing = False
-        _give_up(self._waiting)
+        _fail_unfinished(self._waiting)
         self._waiting.clear()
 
     async def _write_all(self) -> None:
         try:
             while self._waiting:
-                requests = self._next()
+                requests = self._pop_next_batch()
                 try:
                     await self._write(requests)
                 except GarrisonError as error:
                     for request in requests:
                         request.fail(error)
                 finally:
-                    _give_up(requests)
+                    _fail_unfinished(requests)
                 if self._gather_s:
                     await self._clock.sleep(self._gather_s * min(1.0, len(requests) / MANY_CALLERS))
         finally:
             self._is_writing = False
 
-    def _next(self) -> list[_Request]:
+    def _pop_next_batch(self) -> list[_Request]:
         """The next requests without a common key, because a second write of a key must see the first one."""
         requests: list[_Request] = []
         keys: set[str] = set()
@@ -107,7 +107,7 @@ class WriteBatcher:
                 bucket = await self._bucket()
                 revisions = await bucket.write([write for request in requests for write in request.writes])
             except Conflict as conflict:
-                requests = _without(requests, conflict)
+                requests = _fail_conflicting(requests, conflict)
                 continue
             place = 0
             for request in requests:
@@ -117,13 +117,13 @@ class WriteBatcher:
             return
 
 
-def _give_up(requests: Iterable[_Request]) -> None:
+def _fail_unfinished(requests: Iterable[_Request]) -> None:
     for request in requests:
         if not request.revisions.done():
             request.fail(ClusterUnavailable("this node ends"))
 
 
-def _without(requests: list[_Request], conflict: Conflict) -> list[_Request]:
+def _fail_conflicting(requests: list[_Request], conflict: Conflict) -> list[_Request]:
     """The requests that the conflict does not affect. The others fail."""
     left = []
     for request in requests:

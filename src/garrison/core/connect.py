@@ -33,19 +33,19 @@ async def resolve(host: str, port: int) -> list[SocketAddress]:
         records = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
     except socket.gaierror:
         records = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    return _in_turn(records)
+    return _interleave_families(records)
 
 
-def addresses_of(host: str) -> tuple[str, ...]:
+def resolve_blocking(host: str) -> tuple[str, ...]:
     """The addresses that `resolve` returns, in their usual spelling; none for an unknown name. It may block."""
     try:
-        addresses = _in_turn(socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM))
+        addresses = _interleave_families(socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM))
         return tuple(socket.getnameinfo(address, socket.NI_NUMERICHOST)[0] for _, address in addresses)
     except (OSError, UnicodeError):
         return ()
 
 
-def _in_turn(records: Sequence[tuple[Any, ...]]) -> list[SocketAddress]:
+def _interleave_families(records: Sequence[tuple[Any, ...]]) -> list[SocketAddress]:
     by_family: dict[socket.AddressFamily, list[SocketAddress]] = {}
     for family, address in dict.fromkeys((record[0], record[4]) for record in records):
         by_family.setdefault(family, []).append((family, address))
@@ -64,7 +64,7 @@ async def connect_first(
     `prepare` gets each socket before it connects. `verify` gets it afterwards, and raises `OSError` to reject the peer.
     Over UDP only `verify` can tell whether an address answers.
     """
-    return await race(
+    return await race_attempts(
         addresses, lambda address: _connect(address, kind, prepare, verify), socket.socket.close
     )
 
@@ -90,7 +90,7 @@ async def _connect(
     return opened
 
 
-async def race(
+async def race_attempts(
     addresses: Sequence[Target],
     attempt: Callable[[Target], Coroutine[Any, Any, T]],
     discard: Callable[[T], object],
@@ -150,7 +150,9 @@ async def open_stream(
     async def attempt(address: SocketAddress) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         return await asyncio.open_connection(sock=await _connect(address), ssl=tls, **options)
 
-    return await race(await resolve(host, port), attempt, lambda streams: streams[1].transport.abort())
+    return await race_attempts(
+        await resolve(host, port), attempt, lambda streams: streams[1].transport.abort()
+    )
 
 
 def open_blocking_socket(

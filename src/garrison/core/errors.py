@@ -124,7 +124,7 @@ class Refused(GarrisonError):
         super().__init__(message)
 
 
-def error_text(error: BaseException) -> str:
+def format_error(error: BaseException) -> str:
     """Return the message for an operator: `/etc/x: Permission denied` in place of `[Errno 13] ...`."""
     if isinstance(error, OSError) and error.strerror:
         return f"{error.filename}: {error.strerror}" if error.filename is not None else error.strerror

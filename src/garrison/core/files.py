@@ -18,13 +18,13 @@ _SERIAL = itertools.count()
 
 def write_atomic(path: Path, content: bytes, mode: int = 0o640, *, durable: bool = True) -> None:
     """Replace the content of `path`. Raises `StoreError` and keeps the old content after a failure."""
-    _write(path, content, mode, os.replace, durable=durable)
+    _write_via_temporary_file(path, content, mode, os.replace, durable=durable)
 
 
 def write_new(path: Path, content: bytes, mode: int = 0o640) -> bool:
     """Create `path` with `content`; False when it exists already, which changes nothing."""
     try:
-        _write(path, content, mode, os.link, durable=True)
+        _write_via_temporary_file(path, content, mode, os.link, durable=True)
     except StoreError as error:
         if isinstance(error.__cause__, FileExistsError):
             return False
@@ -32,7 +32,7 @@ def write_new(path: Path, content: bytes, mode: int = 0o640) -> bool:
     return True
 
 
-def _write(
+def _write_via_temporary_file(
     path: Path, content: bytes, mode: int, publish: Callable[[Path, Path], None], *, durable: bool
 ) -> None:
     """Write a temporary file; `publish` gives it the name `path`."""

@@ -20,7 +20,7 @@ STEADY_SHARE = 0.02
 """Growth in the last second, as a share of all new connections, below which the wave is over."""
 
 
-def collect_rarely() -> None:
+def reduce_gc_frequency() -> None:
     """Collect less often; for processes that handle events."""
     gc.set_threshold(*COLLECT_AFTER)
 
@@ -32,7 +32,7 @@ def freeze() -> None:
 
 
 @contextmanager
-def no_collection() -> Iterator[None]:
+def gc_disabled() -> Iterator[None]:
     """Disable collections inside of the block. This is faster when the block creates many lasting objects."""
     was_on = gc.isenabled()
     gc.disable()

@@ -36,7 +36,7 @@ _TEMPORARY = (errno.ECONNABORTED, errno.EPROTO, errno.EPERM)
 log = logging.getLogger(__name__)
 
 
-async def _at_once() -> None:
+async def _no_backpressure() -> None:
     """The default for `room`: there is no limit."""
 
 
@@ -50,7 +50,7 @@ class PortListener:
         *,
         max_silent: int,
         silent_s: float,
-        room: Callable[[], Awaitable[None]] = _at_once,
+        room: Callable[[], Awaitable[None]] = _no_backpressure,
         pause_s: float = 0.0,
     ) -> None:
         """`pause_s` separates two rounds of delivery, so that their work does not block the loop."""
@@ -72,11 +72,11 @@ class PortListener:
 
     async def run(self) -> None:
         """Accept connections. The owner closes the listening socket."""
-        sweep = self._loop.call_later(SWEEP_S, self._sweep)
+        sweep = self._loop.call_later(SWEEP_S, self._drop_expired)
         self._timer = sweep
         try:
             while True:
-                await self._accept_some()
+                await self._accept_batch()
         finally:
             self._timer.cancel()
             for connection in self._silent.expire(float("inf")):
@@ -84,13 +84,13 @@ class PortListener:
             while self._ready:
                 self._ready.popleft()[0].close()
 
-    async def _accept_some(self) -> None:
+    async def _accept_batch(self) -> None:
         for _ in range(MAX_ACCEPTED_AT_ONCE):
             await self._room()
             try:
                 connection, address = self._listener.accept()
             except BlockingIOError:
-                await readable(self._listener)
+                await wait_readable(self._listener)
                 return
             except OSError as error:
                 if error.errno in _TEMPORARY:
@@ -100,10 +100,10 @@ class PortListener:
                 log.error("(1242): Couldn't accept TCP connections: %s (%d)", error.strerror, error.errno)
                 await asyncio.sleep(NO_FILES_PAUSE_S)
                 return
-            self._add(connection, str(address[0]))
+            self._add_connection(connection, str(address[0]))
         await asyncio.sleep(0)
 
-    def _add(self, connection: socket.socket, source: str) -> None:
+    def _add_connection(self, connection: socket.socket, source: str) -> None:
         connection.setblocking(False)
         for other in self._silent.add(connection, source, self._loop.time()):
             self._drop(other)
@@ -123,47 +123,47 @@ class PortListener:
         self._ready.append((connection, source))
         if not self._is_delivering:
             self._is_delivering = True
-            self._deliver_some()
+            self._deliver_batch()
 
-    def _deliver_some(self) -> None:
+    def _deliver_batch(self) -> None:
         self._is_delivering = bool(self._ready)
         for _ in range(min(MAX_DELIVERED_AT_ONCE, len(self._ready))):
             self._deliver(*self._ready.popleft())
         if self._is_delivering:
-            self._loop.call_later(self._pause_s, self._deliver_some)
+            self._loop.call_later(self._pause_s, self._deliver_batch)
 
-    def _sweep(self) -> None:
+    def _drop_expired(self) -> None:
         for connection in self._silent.expire(self._loop.time()):
             self._drop(connection)
-        self._timer = self._loop.call_later(SWEEP_S, self._sweep)
+        self._timer = self._loop.call_later(SWEEP_S, self._drop_expired)
 
     def _drop(self, connection: socket.socket) -> None:
         self._loop.remove_reader(connection.fileno())
         connection.close()
 
 
-async def readable(connection: socket.socket) -> None:
+async def wait_readable(connection: socket.socket) -> None:
     """Return when the socket has data to read. No buffer is needed until then."""
     loop = asyncio.get_running_loop()
     came: asyncio.Future[None] = loop.create_future()
-    loop.add_reader(connection.fileno(), _resolve, came)
+    loop.add_reader(connection.fileno(), _resolve_future, came)
     try:
         await came
     finally:
         loop.remove_reader(connection.fileno())
 
 
-def _resolve(waiting: asyncio.Future[None]) -> None:
+def _resolve_future(waiting: asyncio.Future[None]) -> None:
     if not waiting.done():
         waiting.set_result(None)
 
 
-def all_addresses(*, ipv6: bool) -> str:
+def wildcard_address(*, ipv6: bool) -> str:
     """Return the address that stands for all of this host: `::` with IPv4 included, or 0.0.0.0 without IPv6."""
     return "::" if ipv6 and socket.has_dualstack_ipv6() else "0.0.0.0"
 
 
-def listening_socket(address: str, port: int, backlog: int | None = None) -> socket.socket:
+def open_listening_socket(address: str, port: int, backlog: int | None = None) -> socket.socket:
     """Return a TCP socket that listens there; `::` takes IPv4 too. `OSError` when the port is taken."""
     family, _, _, _, place = socket.getaddrinfo(address, port, type=socket.SOCK_STREAM)[0]
     return socket.create_server(place, family=family, backlog=backlog, dualstack_ipv6=address == "::")

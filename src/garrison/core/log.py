@@ -39,19 +39,21 @@ def printable(text: str | bytes, limit: int | None = 200, *, keeps: Container[st
     if text.isprintable() and (limit is None or len(text) <= limit):
         return text
     if limit is None:
-        return _escaped(text, keeps)
-    shown = _escaped(text[: limit + 1], keeps)
+        return _escape_text(text, keeps)
+    shown = _escape_text(text[: limit + 1], keeps)
     return shown if len(text) <= limit else shown[:limit] + "..."
 
 
-def _escaped(text: str, keeps: Container[str]) -> str:
+def _escape_text(text: str, keeps: Container[str]) -> str:
     def shown(run: re.Match[str]) -> str:
-        return "".join([char if char.isprintable() or char in keeps else _escape(char) for char in run[0]])
+        return "".join(
+            [char if char.isprintable() or char in keeps else _escape_char(char) for char in run[0]]
+        )
 
     return _NOT_PLAIN.sub(shown, text)
 
 
-def _escape(char: str) -> str:
+def _escape_char(char: str) -> str:
     code = ord(char)
     if code < 0x100:
         return f"\\x{code:02x}"
@@ -102,7 +104,7 @@ class ClusterAdapter(logging.LoggerAdapter[logging.Logger]):
         super().__init__(logging.getLogger("garrison.clusterlog"), {"tag": tag, "subtag": subtag})
 
 
-def add_file(logger: logging.Logger, path: Path, formatter: logging.Formatter) -> None:
+def add_file_handler(logger: logging.Logger, path: Path, formatter: logging.Formatter) -> None:
     """Let `logger` append to `path`, whose folder is created."""
     path.parent.mkdir(parents=True, exist_ok=True)
     handler = LogFile(path)
@@ -132,11 +134,11 @@ def _is_stderr_the_journal() -> bool:
     """The variable alone proves nothing, because a child with another standard error inherits it."""
     if not (journal := os.environ.get("JOURNAL_STREAM")):
         return False
-    found = os.fstat(2)
-    return journal == f"{found.st_dev}:{found.st_ino}"
+    stderr_stat = os.fstat(2)
+    return journal == f"{stderr_stat.st_dev}:{stderr_stat.st_ino}"
 
 
-def add_stderr(logger: logging.Logger, formatter: logging.Formatter) -> None:
+def add_stderr_handler(logger: logging.Logger, formatter: logging.Formatter) -> None:
     """Let `logger` write to standard error."""
     handler = JournaldStream(sys.stderr) if _is_stderr_the_journal() else logging.StreamHandler(sys.stderr)
     handler.setFormatter(formatter)

@@ -59,8 +59,8 @@ class LogFile(logging.Handler):
             self._is_behind = not written.wait(MAX_WAIT_S)
 
     def _write_lines(self) -> None:
-        while (found := self._waiting.get()) is not None:
-            line, written = found
+        while (queued := self._waiting.get()) is not None:
+            line, written = queued
             lost, self._lost = self._lost, 0
             if lost:
                 line = b"(%d lines are missing here, because the disk did not take them)\n" % lost + line

@@ -103,10 +103,10 @@ def parse(source: bytes) -> tuple[OsRegexAlternative, ...]:
     """Return the alternatives of `source`. Raises `BadOsRegex`."""
     if len(source) > MAX_BYTES:
         raise BadOsRegex(f"longer than {MAX_BYTES} bytes")
-    return tuple(_parse_alternative(text) for text in _split(source))
+    return tuple(_parse_alternative(text) for text in _split_alternatives(source))
 
 
-def _split(source: bytes) -> list[bytes]:
+def _split_alternatives(source: bytes) -> list[bytes]:
     """Return the texts between unescaped bars, after checks of escapes and parentheses."""
     texts: list[bytes] = []
     start = at = 0
@@ -150,7 +150,7 @@ def _parse_alternative(text: bytes) -> OsRegexAlternative:
             at += 2
             kind = {ord("+"): PLUS, ord("*"): STAR}.get(text[at] if at < len(text) else 0, ONE)
             at += kind != ONE
-            items.append(OsRegexItem(kind, _lowered(members)))
+            items.append(OsRegexItem(kind, _lowercase_bytes(members)))
             continue
         if byte in b"()":
             items.append(OsRegexItem(PAREN, frozenset(b"("), parens))
@@ -163,11 +163,13 @@ def _parse_alternative(text: bytes) -> OsRegexAlternative:
     return OsRegexAlternative(tuple(items), at_start, at_end)
 
 
-def _lowered(members: frozenset[int]) -> frozenset[int]:
+def _lowercase_bytes(members: frozenset[int]) -> frozenset[int]:
     return frozenset(bytes(members).lower()) if any(65 <= m <= 90 for m in members) else members
 
 
-def walk(alternative: OsRegexAlternative, low: bytes, *, captures: bool) -> tuple[int, list[int]] | None:
+def match_alternative(
+    alternative: OsRegexAlternative, low: bytes, *, captures: bool
+) -> tuple[int, list[int]] | None:
     """Return (last, marks) if `alternative` matches `low`, a subject in lower case.
 
     `marks` holds the position of each passed parenthesis, -1 for the others. `captures` tells whether the caller needs
@@ -294,52 +296,52 @@ def walk(alternative: OsRegexAlternative, low: bytes, *, captures: bool) -> tupl
             p += 1
         if p < count and items[p].kind == PAREN:
             marks[items[p].index] = s
-    if last is None or not _accepts(items, p, seen):
+    if last is None or not _matches_at_end(items, p, seen):
         return None
     return last, marks
 
 
-def _accepts(items: tuple[OsRegexItem, ...], p: int, seen: bool) -> bool:
+def _matches_at_end(items: tuple[OsRegexItem, ...], p: int, seen: bool) -> bool:
     """Return True if the subject matches although it ended while the walk was at item `p`."""
     count = len(items)
-    p = _after_paren(items, p)
+    p = _skip_paren(items, p)
     if p == count:
         return True
-    if seen and _kind(items, p) >= ONE:
-        if _kind(items, p) == ONE:
+    if seen and _item_kind(items, p) >= ONE:
+        if _item_kind(items, p) == ONE:
             p += 1
         else:
-            p = _after_paren(items, p + 1)
+            p = _skip_paren(items, p + 1)
             if p == count:
                 return True
-            if _kind(items, p) == PLUS:
+            if _item_kind(items, p) == PLUS:
                 return False
-            if _kind(items, p) == STAR:
-                p = _after_paren(items, p + 1)
+            if _item_kind(items, p) == STAR:
+                p = _skip_paren(items, p + 1)
                 if p == count:
                     return True
-            elif _kind(items, p) == ONE:
+            elif _item_kind(items, p) == ONE:
                 p += 1
-    return _kind(items, p) == STAR and _after_paren(items, p + 1) == count
+    return _item_kind(items, p) == STAR and _skip_paren(items, p + 1) == count
 
 
-def _kind(items: tuple[OsRegexItem, ...], index: int) -> int:
+def _item_kind(items: tuple[OsRegexItem, ...], index: int) -> int:
     """Return the kind of an item; -1 after the last one."""
     return items[index].kind if index < len(items) else -1
 
 
-def _after_paren(items: tuple[OsRegexItem, ...], index: int) -> int:
-    return index + 1 if _kind(items, index) == PAREN else index
+def _skip_paren(items: tuple[OsRegexItem, ...], index: int) -> int:
+    return index + 1 if _item_kind(items, index) == PAREN else index
 
 
-def captures_of(subject: bytes, marks: list[int]) -> tuple[bytes, ...]:
+def extract_captures(subject: bytes, marks: list[int]) -> tuple[bytes, ...]:
     """Return the captured texts. Marks form pairs up to the first missing one; a reversed pair is empty."""
-    found: list[bytes] = []
+    captures: list[bytes] = []
     for first in range(0, len(marks) - 1, 2):
         if marks[first] < 0 or marks[first + 1] < 0:
             break
-        found.append(subject[marks[first] : max(marks[first], marks[first + 1])])
-    return tuple(found)
+        captures.append(subject[marks[first] : max(marks[first], marks[first + 1])])
+    return tuple(captures)
 
 
 def alternative_has_groups(alternatives: tuple[OsRegexAlternative, ...]) -> bool:

@@ -89,7 +89,7 @@ class ChildProcess:
         try:
             return await self.channel.receive()
         except EOFError as error:
-            raise ChildProcessError(exit_text(await self.end(within_s=5.0))) from error
+            raise ChildProcessError(describe_exit_code(await self.end(within_s=5.0))) from error
         except PeerError as error:
             await self.end()
             raise ChildProcessError(error.reason) from error
@@ -240,6 +240,6 @@ def die_with_parent(by: signal.Signals = signal.SIGTERM) -> Callable[[], None] |
     return in_child
 
 
-def exit_text(code: int) -> str:
+def describe_exit_code(code: int) -> str:
     """Description of a child's return code."""
     return f"killed by signal {-code}" if code < 0 else f"ended with status {code}"

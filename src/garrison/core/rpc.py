@@ -134,7 +134,7 @@ def parse(data: bytes) -> Any:
         raise PeerError("it is not JSON") from error
 
 
-def plain(value: object) -> Any:
+def to_json_values(value: object) -> Any:
     """Return the dicts and lists that a reader of the value's JSON gets."""
     return parse(encode(value))
 

@@ -30,20 +30,20 @@ class UnitState:
 
 
 @asynccontextmanager
-async def reporting(
+async def reporting_to_systemd(
     clock: Clock, state: Callable[[], UnitState], environment: Mapping[str, str] = os.environ
 ) -> AsyncIterator[None]:
     """Feed the watchdog from the event loop during the block, and report each change of `state()`."""
     task_set = TaskSet("systemd")
     if address := environment.get("NOTIFY_SOCKET"):
-        task_set.start(_report(clock, state, address), name="report")
+        task_set.start(_report_periodically(clock, state, address), name="report")
     try:
         yield
     finally:
         await task_set.end()
 
 
-async def _report(clock: Clock, state: Callable[[], UnitState], address: str) -> None:
+async def _report_periodically(clock: Clock, state: Callable[[], UnitState], address: str) -> None:
     target = "\0" + address[1:] if address.startswith("@") else address
     reported, has_failed = None, False
     # The socket stays open, so that a process without a free file descriptor can still report.

@@ -159,7 +159,7 @@ def start(work: Coroutine[Any, Any, Any], *, name: str) -> asyncio.Task[Any]:
 
 async def run_all(*work: Coroutine[Any, Any, T], name: str) -> list[T]:
     """The results of coroutines that run at the same time. The first failure cancels the others and is raised."""
-    tasks = [start(each, name=name) for each in work]
+    tasks = [start(coroutine, name=name) for coroutine in work]
     try:
         return list(await asyncio.gather(*tasks))
     finally:
@@ -173,11 +173,13 @@ async def first_of(*waits: Coroutine[Any, Any, Any] | asyncio.Future[Any]) -> as
 
     The other coroutines are cancelled and awaited. Tasks and futures run on, because they belong to the caller.
     """
-    futures = [each if isinstance(each, asyncio.Future) else start(each, name="wait") for each in waits]
-    own = [each for each in futures if each not in waits]
+    futures = [
+        future if isinstance(future, asyncio.Future) else start(future, name="wait") for future in waits
+    ]
+    own = [future for future in futures if future not in waits]
     try:
         await asyncio.wait(futures, return_when=asyncio.FIRST_COMPLETED)
-        return next(each for each in futures if each.done())
+        return next(future for future in futures if future.done())
     finally:
         for task in own:
             task.cancel()
@@ -198,10 +200,10 @@ class TaskSet:
         """Start `work`, which runs until it returns or `end` cancels it."""
         task = start(work, name=f"{self._name}.{name}")
         self._tasks.add(task)
-        task.add_done_callback(self._done)
+        task.add_done_callback(self._on_task_done)
         return task
 
-    def _done(self, task: asyncio.Task[Any]) -> None:
+    def _on_task_done(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (failure := task.exception()) is not None:
             log.error("task %s failed", task.get_name(), exc_info=failure)

@@ -15,7 +15,7 @@ class DemoClusterView:
 
     stage: DemoStage
 
-    def _rows(self, *words: str) -> list[list[str]]:
+    def _read_cluster_control_rows(self, *words: str) -> list[list[str]]:
         output = self.stage.run(
             self.stage.folder / "master/bin/cluster_control", *words, show=False, expect=None
         )
@@ -23,18 +23,21 @@ class DemoClusterView:
 
     def nodes(self) -> list[list[str]]:
         """Return the words of each row in the list of nodes."""
-        return self._rows("-l")
+        return self._read_cluster_control_rows("-l")
 
     def active(self) -> int:
         """Return the number of active agents."""
-        return sum(row[3] == "active" and row[0] != "000" for row in self._rows("-a"))
+        return sum(row[3] == "active" and row[0] != "000" for row in self._read_cluster_control_rows("-a"))
 
     def node_of(self, agent: str) -> str:
         """Return the node on which the agent is active; `unknown` without one."""
-        row = next((row for row in self._rows("-a") if row[1] == agent and row[3] == "active"), None)
+        row = next(
+            (row for row in self._read_cluster_control_rows("-a") if row[1] == agent and row[3] == "active"),
+            None,
+        )
         return row[-1] if row else "unknown"
 
-    def _json_lines(self, node: str, path: str) -> list[dict[str, Any]]:
+    def _read_json_lines(self, node: str, path: str) -> list[dict[str, Any]]:
         file = self.stage.folder / node / path
         if not file.exists():
             return []
@@ -46,15 +49,15 @@ class DemoClusterView:
         return [
             row["full_log"]
             for node in ("worker-1", "worker-2", "master")
-            for row in self._json_lines(node, "logs/archives/archives.json")
+            for row in self._read_json_lines(node, "logs/archives/archives.json")
             if row["agent"].get("name") == agent and row["location"].endswith(".log")
         ]
 
     def alerts(self, node: str) -> list[dict[str, Any]]:
         """Return the alerts of the node, oldest first."""
-        return self._json_lines(node, "logs/alerts/alerts.json")
+        return self._read_json_lines(node, "logs/alerts/alerts.json")
 
 
-def alert_line(alert: dict[str, Any]) -> str:
+def format_alert_line(alert: dict[str, Any]) -> str:
     """Return an alert as one indented line."""
     return f"  alert of level {alert['rule']['level']}: {alert['rule']['description']}"

@@ -72,11 +72,11 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"  for each in {folder}/*/bin/garrison-control; do $each stop; done")
         if (pid_file := folder / "balancer/nginx.pid").exists():
             print(f"  kill $(cat {pid_file})")
-    print(f"\nVerdict: {verdict(failure, stage.skipped)}")
+    print(f"\nVerdict: {format_result(failure, stage.skipped)}")
     return 0 if failure is None else 1
 
 
-def verdict(failure: str | None, skipped: Sequence[str]) -> str:
+def format_result(failure: str | None, skipped: Sequence[str]) -> str:
     """Return the result of the demonstration, with the skipped steps."""
     if failure is not None:
         return f"FAILED: {failure}"

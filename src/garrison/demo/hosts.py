@@ -12,7 +12,7 @@ from pathlib import Path
 from xml.sax.saxutils import escape
 
 from garrison.demo.advisories import write_advisories
-from garrison.demo.cluster_view import DemoClusterView, alert_line
+from garrison.demo.cluster_view import DemoClusterView, format_alert_line
 from garrison.demo.stage import DemoStage
 
 HOST, CVE = "agent-100", "CVE-2023-4863"
@@ -56,15 +56,15 @@ _SECTIONS = """
 """
 
 
-def _append(path: Path, text: str) -> None:
+def _append_to_file(path: Path, text: str) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     with path.open("a") as file:
         file.write(text)
 
 
-def _install(root: Path, package: str) -> None:
+def _install_package(root: Path, package: str) -> None:
     record = "Package: {}\nStatus: install ok installed\nArchitecture: amd64\nVersion: {}\nSource: {}\n\n"
-    _append(root / "var/lib/dpkg/status", record.format(*package.split()))
+    _append_to_file(root / "var/lib/dpkg/status", record.format(*package.split()))
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,11 +84,11 @@ class DemoHosts:
         """Create the files of a host, and let the agent in `home` scan them."""
         root = self.stage.folder / f"host-{number}"
         for name, text in {**_FILES, "etc/hostname": f"agent-10{number}\n"}.items():
-            _append(root / name, text)
+            _append_to_file(root / name, text)
         for package in _PACKAGES[number]:
-            _install(root, package)
-        _append(home / "ruleset/sca/demo.yml", _POLICY.format(root=root))
-        _append(
+            _install_package(root, package)
+        _append_to_file(home / "ruleset/sca/demo.yml", _POLICY.format(root=root))
+        _append_to_file(
             home / "etc/ossec.conf",
             _SECTIONS.format(root=escape(str(root)), live="yes" if self.is_live else "no"),
         )
@@ -99,16 +99,16 @@ class DemoHosts:
         stage.step("A package appears on a host")
         stage.say("Each agent watches a small Debian 12 in a folder. A check of its settings has failed:")
         self._show_alert("sca", "SSH refuses passwords: failed")
-        self._show(HOST, "hosts", "--package", "git < 1:2.39.5-0+deb12u3")
+        self._show_command_output(HOST, "hosts", "--package", "git < 1:2.39.5-0+deb12u3")
         log = stage.folder / "agent-0/logs/ossec.log"
         stage.wait("the first scan of files", lambda: "monitoring scan ended" in log.read_text())
         before = datetime.now(UTC).isoformat()
         stage.say(f"Now the host of {HOST} gets a new line in sshd_config, and the package libwebp7:")
-        _append(root / "etc/ssh/sshd_config", "PermitRootLogin yes\n")
-        _install(root, NEW_PACKAGE)
+        _append_to_file(root / "etc/ssh/sshd_config", "PermitRootLogin yes\n")
+        _install_package(root, NEW_PACKAGE)
         self._show_alert("syscheck", "sshd_config")
         self._show_alert("syscollector", "libwebp7")
-        self._show("libwebp7", "hosts", "diff", HOST, "--from", before)
+        self._show_command_output("libwebp7", "hosts", "diff", HOST, "--from", before)
 
     def show_findings(self) -> None:
         """Import a feed; show the worst findings, and the reason of one."""
@@ -130,13 +130,13 @@ class DemoHosts:
             *self.garrison, "vulnerabilities", "explain", HOST, CVE, *home, until="older than the fix"
         )
 
-    def _show(self, expected: str, *words: str) -> None:
+    def _show_command_output(self, expected: str, *words: str) -> None:
         self.stage.run_until(expected, *self.garrison, *words, "--home", self.stage.folder / "master")
 
     def _show_alert(self, location: str, text: str) -> None:
         def lines() -> list[str]:
             return [
-                alert_line(alert)
+                format_alert_line(alert)
                 for alert in DemoClusterView(self.stage).alerts("worker-1")
                 if (alert["location"], alert["agent"]["name"]) == (location, HOST)
                 and text in alert["rule"]["description"]

@@ -32,11 +32,17 @@ def rehearse(stage: DemoStage, garrison: Sequence[str], home: Path, sent: Sequen
     jobs = (*garrison, "jobs", "--json", "--home", str(home))
     own = next(job["id"] for job in json.loads(stage.run(*jobs, show=False)) if path.name in job["about"])
     rules = json.loads(stage.run(*jobs, own, show=False, expect=1))["result"]["rules"]
-    found = sum(sum(each["after"]) for each in rules if each["rule"]["id"] == RULE_ID)
+    alert_count = sum(
+        sum(rule_result["after"]) for rule_result in rules if rule_result["rule"]["id"] == RULE_ID
+    )
     expected = sum(bool(_SAME_BY_HAND.search(line)) for line in sent)
-    if found != expected:
-        raise DemoFailed(f"the rehearsal counted {found} alerts of the new rule, but {expected} lines fit it")
-    stage.say(f"The rule would have raised {found} alerts; a plain search in the logs finds as many lines.")
+    if alert_count != expected:
+        raise DemoFailed(
+            f"the rehearsal counted {alert_count} alerts of the new rule, but {expected} lines fit it"
+        )
+    stage.say(
+        f"The rule would have raised {alert_count} alerts; a plain search in the logs finds as many lines."
+    )
     stage.say(
         f"That is over the given limit of {LIMIT} a day, so the command fails and would stop a deployment."
     )

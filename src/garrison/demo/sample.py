@@ -9,7 +9,7 @@ USERS = ("root", "admin", "oracle", "test", "guest", "ubuntu", "postgres", "webm
 LINES = 600
 
 
-def ssh_lines(count: int = LINES, seed: int = 7) -> Iterator[str]:
+def generate_ssh_lines(count: int = LINES, seed: int = 7) -> Iterator[str]:
     """Return `count` lines, always the same ones for a `seed`."""
     random_numbers = random.Random(seed)
     attackers = [f"203.0.113.{random_numbers.randrange(1, 255)}" for _ in range(5)]

@@ -79,16 +79,16 @@ class DemoStage:
 
     def feature(self, *words: str | Path, until: str = "") -> None:
         """Print a command and its output in the short form too. Repeat it until the output contains `until`."""
-        self._print_command(words, self._output_with(until, words))
+        self._print_command(words, self._wait_for_output(until, words))
 
     def run_until(self, expected: str, *words: str | Path) -> str:
         """Repeat a command until its output contains `expected`, and return that output; raises `DemoFailed`."""
-        output = self._output_with(expected, words)
+        output = self._wait_for_output(expected, words)
         if self.is_verbose:
             self._print_command(words, output)
         return output
 
-    def _output_with(self, expected: str, words: Sequence[str | Path]) -> str:
+    def _wait_for_output(self, expected: str, words: Sequence[str | Path]) -> str:
         output = ""
 
         def has_expected() -> bool:

@@ -17,10 +17,10 @@ from garrison.analysis.event import Arrival
 from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.cluster.balance.proxy_conf import STREAM_MODULE
-from garrison.demo.cluster_view import DemoClusterView, alert_line
+from garrison.demo.cluster_view import DemoClusterView, format_alert_line
 from garrison.demo.hosts import DemoHosts
 from garrison.demo.rehearsal import rehearse
-from garrison.demo.sample import ssh_lines
+from garrison.demo.sample import generate_ssh_lines
 from garrison.demo.stage import DemoFailed, DemoStage
 from garrison.demo.three_candidates import ThreeCandidates
 from garrison.ruleset import FOLDER
@@ -108,11 +108,11 @@ class Walkthrough:
     def start_nodes(self) -> None:
         """Start the nodes and show the cluster."""
         stage = self.stage
-        stage.run(self._control("master"), "start")
-        stage.run_together([(self._control(name), "start") for name in ("worker-1", "worker-2")])
+        stage.run(self._control_tool_path("master"), "start")
+        stage.run_together([(self._control_tool_path(name), "start") for name in ("worker-1", "worker-2")])
         stage.wait("three nodes in the list", lambda: len(self.view.nodes()) == 3)
-        stage.feature(self._bin("master", "cluster_control"), "-l")
-        stage.run(self._bin("worker-1", "cluster_control"), "-i")
+        stage.feature(self._tool_path("master", "cluster_control"), "-l")
+        stage.run(self._tool_path("worker-1", "cluster_control"), "-i")
         stage.wait("the first users of the console", lambda: self.console() is not None)
         stage.detail(f"The web console shows the same, on any node: {self.console()}")
 
@@ -120,14 +120,14 @@ class Walkthrough:
         """Return the console's address and login; None before the cluster has its first users."""
         path = self.home("master") / "api/configuration/security/first-passwords.txt"
         words = path.read_text().splitlines() if path.exists() else []
-        found = next((line.partition(": ")[2] for line in words if line.startswith("wazuh: ")), None)
-        return f"https://{MASTER}:8443  user wazuh  password {found}" if found else None
+        password = next((line.partition(": ")[2] for line in words if line.startswith("wazuh: ")), None)
+        return f"https://{MASTER}:8443  user wazuh  password {password}" if password else None
 
     def enroll(self) -> None:
         """Enroll three agents, one by hand and two automatically. A new key works at all nodes at once."""
         stage = self.stage
         stage.step("Agents enroll at the master and connect to the workers")
-        for number, managers in enumerate(self._servers()):
+        for number, managers in enumerate(self._servers_per_agent()):
             words = [word for manager in managers for word in ("--manager", manager)]
             stage.run(
                 *GARRISON, "init", "agent", "--home", self.home(f"agent-{number}"), *words,
@@ -137,21 +137,26 @@ class Walkthrough:
                 show=number == 0,
             )  # fmt: skip
             self.hosts.furnish(number, self.home(f"agent-{number}"))
-        stage.run(self._bin("agent-0", "agent-auth"), "-m", MASTER, "-P", PASSWORD, "-A", "agent-100")
-        stage.run(self._control("agent-0"), "start")
-        stage.run_together([(self._control(name), "start") for name in ("agent-1", *self._balanced())])
-        expected = 2 + len(self._balanced())
+        stage.run(self._tool_path("agent-0", "agent-auth"), "-m", MASTER, "-P", PASSWORD, "-A", "agent-100")
+        stage.run(self._control_tool_path("agent-0"), "start")
+        stage.run_together(
+            [
+                (self._control_tool_path(name), "start")
+                for name in ("agent-1", *self._third_agent_if_no_balancer())
+            ]
+        )
+        expected = 2 + len(self._third_agent_if_no_balancer())
         stage.wait("all agents are active", lambda: self.view.active() == expected)
-        stage.feature(self._bin("master", "cluster_control"), "-a")
-        stage.run(self._bin("master", "agent_control"), "-l")
+        stage.feature(self._tool_path("master", "cluster_control"), "-a")
+        stage.run(self._tool_path("master", "agent_control"), "-l")
         stage.detail("On a worker, the same tool names the master and ends with status 1:")
-        stage.run(self._bin("worker-1", "agent_control"), "-l", expect=1)
+        stage.run(self._tool_path("worker-1", "agent_control"), "-l", expect=1)
 
     def ship(self) -> None:
         """Send log lines, and check that each arrives once and in order, with the expected alerts."""
         stage = self.stage
         stage.step("Log lines become alerts")
-        lines = self._log_lines()
+        lines = self._load_log_lines()
         stage.say(f"An SSH server under attack writes {len(lines)} lines into a log that agent-100 reads.")
         with self._source(0).open("ab") as file:
             file.writelines(line + b"\n" for line in lines)
@@ -167,26 +172,26 @@ class Walkthrough:
             if alert["location"].endswith(self._source(0).name)
         ]
         expected = expected_rules(lines)
-        found = [int(alert["rule"]["id"]) for alert in alerts]
-        if found != expected:
+        rule_ids = [int(alert["rule"]["id"]) for alert in alerts]
+        if rule_ids != expected:
             raise DemoFailed(f"the node's {len(alerts)} alerts differ from the expected {len(expected)}")
         worst = max(alerts, key=lambda alert: alert["rule"]["level"])
         stage.say(
             f"All arrived within {took:.1f} s, once and in order. They raised the {len(alerts)} expected alerts, such as:"
         )
-        stage.say(alert_line(worst))
+        stage.say(format_alert_line(worst))
         stage.detail(json.dumps(worst, indent=2))
 
     def share(self) -> None:
         """Create a group on the master; its files reach the agent through its worker."""
         stage = self.stage
         stage.step("A group's files reach its agents through any node")
-        stage.run(self._bin("master", "agent_groups"), "-a", "-g", "web", "-q")
+        stage.run(self._tool_path("master", "agent_groups"), "-a", "-g", "web", "-q")
         agent_conf = self.home("master") / "etc/shared/web/agent.conf"
         agent_conf.write_text(
             '<agent_config>\n  <labels>\n    <label key="tier">web</label>\n  </labels>\n</agent_config>\n'
         )
-        stage.run(self._bin("master", "agent_groups"), "-a", "-i", "001", "-g", "web", "-q")
+        stage.run(self._tool_path("master", "agent_groups"), "-a", "-i", "001", "-g", "web", "-q")
         received = self.home("agent-0") / "etc/shared/agent.conf"
         took = stage.wait(
             "the agent has the group's file",
@@ -195,8 +200,8 @@ class Walkthrough:
         stage.say(
             f"The master put agent-100 into the new group web. The agent had the group's file {took:.1f} s later."
         )
-        stage.run(self._bin("worker-2", "agent_groups"), "-s", "-i", "001")
-        stage.run(self._bin("worker-2", "agent_groups"), "-l")
+        stage.run(self._tool_path("worker-2", "agent_groups"), "-s", "-i", "001")
+        stage.run(self._tool_path("worker-2", "agent_groups"), "-l")
 
     def lose_a_worker(self) -> None:
         """Kill a worker; its agent moves to the other one and loses no event."""
@@ -216,14 +221,14 @@ class Walkthrough:
             "agent-100 is active on worker-2", lambda: self.view.node_of("agent-100") == "worker-2"
         )
         stage.say(f"agent-100 was active on worker-2 {took:.1f} s later.")
-        stage.run(self._bin("master", "cluster_control"), "-a")
+        stage.run(self._tool_path("master", "cluster_control"), "-a")
         stage.wait(
             "the lines written meanwhile", lambda: len(self.view.archived("agent-100")) >= before + len(lines)
         )
         if self.view.archived("agent-100")[before:] != lines:
             raise DemoFailed("lines written while the worker was down were lost or doubled")
         stage.say(f"The {len(lines)} lines that its host logged meanwhile arrived, each once.")
-        stage.run(self._control("worker-1"), "start")
+        stage.run(self._control_tool_path("worker-1"), "start")
         stage.wait("worker-1 is back", lambda: len(self.view.nodes()) == 3)
 
     def balance(self) -> None:
@@ -247,58 +252,58 @@ class Walkthrough:
         stage.run(
             nginx, "-e", folder / "start.log", "-g", f'load_module "{module}";', "-c", folder / "nginx.conf"
         )
-        stage.run(self._bin("agent-2", "agent-auth"), "-m", BALANCER, "-P", PASSWORD, "-A", "agent-102")
+        stage.run(self._tool_path("agent-2", "agent-auth"), "-m", BALANCER, "-P", PASSWORD, "-A", "agent-102")
         node = self._connect_to_worker()
         stage.say(f"It enrolled through nginx, and reached {node}. Now that node stops.")
-        stage.run(self._control(node), "stop")
+        stage.run(self._control_tool_path(node), "stop")
         took = stage.wait(
             "agent-102 is active elsewhere", lambda: self.view.node_of("agent-102") not in (node, "unknown")
         )
         stage.say(f"agent-102 was active on {self.view.node_of('agent-102')} {took:.1f} s later.")
-        stage.run(self._bin("master", "cluster_control"), "-a")
-        stage.run(self._control(node), "start")
+        stage.run(self._tool_path("master", "cluster_control"), "-a")
+        stage.run(self._control_tool_path(node), "start")
 
     def _connect_to_worker(self) -> str:
         """Start the agent behind the balancer until it reaches a worker, and return that. The only master must stay."""
         stage = self.stage
         for _ in range(MAX_CONNECTIONS):
-            stage.run(self._control("agent-2"), "start")
+            stage.run(self._control_tool_path("agent-2"), "start")
             stage.wait("agent-102 is active", lambda: self.view.node_of("agent-102") != "unknown")
             if (node := self.view.node_of("agent-102")) != "master-node":
                 return node
             stage.detail(
                 "nginx takes the nodes in turn, and began with the master. The agent connects again."
             )
-            stage.run(self._control("agent-2"), "stop", show=False)
+            stage.run(self._control_tool_path("agent-2"), "stop", show=False)
             stage.wait("agent-102 has left", lambda: self.view.node_of("agent-102") == "unknown")
         raise DemoFailed("the balancer led every connection to the master")
 
     # -- paths and inputs ---------------------------------------------------------------------------------------------
 
-    def _servers(self) -> Iterator[tuple[str, ...]]:
+    def _servers_per_agent(self) -> Iterator[tuple[str, ...]]:
         yield (WORKER_1, WORKER_2)
         yield (WORKER_2, WORKER_1)
         yield (BALANCER,) if self.nginx else (WORKER_1, WORKER_2)
 
-    def _balanced(self) -> tuple[str, ...]:
+    def _third_agent_if_no_balancer(self) -> tuple[str, ...]:
         """Return the third agent if it starts with the others because there is no balancer."""
         return () if self.nginx else ("agent-2",)
 
-    def _bin(self, home: str, tool: str) -> Path:
+    def _tool_path(self, home: str, tool: str) -> Path:
         return self.home(home) / "bin" / tool
 
-    def _control(self, home: str) -> Path:
-        return self._bin(home, "garrison-control")
+    def _control_tool_path(self, home: str) -> Path:
+        return self._tool_path(home, "garrison-control")
 
     def _source(self, number: int) -> Path:
         path = self.stage.folder / f"ssh-{number}.log"
         path.touch()
         return path
 
-    def _log_lines(self) -> list[bytes]:
+    def _load_log_lines(self) -> list[bytes]:
         if self.log is not None:
             return [line for line in self.log.read_bytes().split(b"\n") if line]
-        return [line.encode() for line in ssh_lines()]
+        return [line.encode() for line in generate_ssh_lines()]
 
     # -- the end ------------------------------------------------------------------------------------------------------
 
@@ -318,17 +323,17 @@ class Walkthrough:
                 except ProcessLookupError:
                     pass
         for name in ("agent-0", "agent-1", "agent-2", "worker-1", "worker-2", "master"):
-            if self._control(name).exists():
-                self.stage.run(self._control(name), "stop", show=False, expect=None)
+            if self._control_tool_path(name).exists():
+                self.stage.run(self._control_tool_path(name), "stop", show=False, expect=None)
 
 
 def expected_rules(lines: list[bytes]) -> list[int]:
     """Return the ids of the starter ruleset's alerts for these lines, in order."""
     analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"demo")
-    found = []
+    rule_ids = []
     for line in lines:
         location = b"[001] (agent-100) any->/demo/ssh.log"
         verdict = analyzer.analyze(Arrival(queue="1", location=location, message=line, at=1e9))
         if verdict is not None and verdict.is_alert and verdict.rule is not None:
-            found.append(verdict.rule.id)
-    return found
+            rule_ids.append(verdict.rule.id)
+    return rule_ids

@@ -18,13 +18,13 @@ from garrison.core.log import ProgramAdapter
 log = ProgramAdapter(__name__, "wazuh-authd")
 
 
-def make_password() -> str:
+def generate_password() -> str:
     """A new password of 128 random bits that needs no quotes in a shell."""
     return secrets.token_hex(16)
 
 
 def is_made_password(content: bytes) -> bool:
-    """True for a file that has the form of one with a password of `make_password`."""
+    """True for a file that has the form of one with a password of `generate_password`."""
     return re.fullmatch(rb"[0-9a-f]{32}\n", content) is not None
 
 
@@ -43,15 +43,17 @@ class PasswordFile:
             status = self._path.stat()
         except FileNotFoundError:
             self._stamp = self._password = None
-            if not self._may_make() or not self._make():
+            if not self._may_make() or not self._create_password():
                 return None
             status = self._path.stat()
         stamp = (status.st_mtime_ns, status.st_ino, status.st_size)
         if stamp != self._stamp:
             text = self._path.read_text("utf-8", "replace").split("\n", 1)[0].rstrip("\r")
             if not text:
-                found, expected = "no password", "a password in the first line"
-                raise ConfigError([Diagnostic(path=str(self._path), line=1, found=found, expected=expected)])
+                message, expected = "no password", "a password in the first line"
+                raise ConfigError(
+                    [Diagnostic(path=str(self._path), line=1, found=message, expected=expected)]
+                )
             self._password, self._stamp = text, stamp
         return self._password
 
@@ -64,11 +66,11 @@ class PasswordFile:
             return f"agents cannot enroll here, {self._path} has no password: write one into its first line"
         return "agents cannot enroll here, the cluster has no password: write one to etc/authd.pass on the master"
 
-    def _make(self) -> bool:
+    def _create_password(self) -> bool:
         """Writes a new password. False when the file cannot be written."""
         try:
             self._path.parent.mkdir(parents=True, exist_ok=True)
-            write_atomic(self._path, f"{make_password()}\n".encode(), 0o640)
+            write_atomic(self._path, f"{generate_password()}\n".encode(), 0o640)
         except (StoreError, OSError) as error:
             log.debug("No password was created: %s", error)
             return False

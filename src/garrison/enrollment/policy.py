@@ -37,7 +37,7 @@ def check_groups_exist(request: EnrollRequest, group_exists: Callable[[str], boo
         raise EnrollRefusal(f"Maximum multigroup reached: Limit is {MAX_GROUPS}")
 
 
-def address_of(request: EnrollRequest, source: str, *, use_source_ip: bool) -> str:
+def choose_agent_address(request: EnrollRequest, source: str, *, use_source_ip: bool) -> str:
     """The address of the new agent: the requested one, the source address, or `any`."""
     if request.ip == SOURCE or (request.ip is None and use_source_ip):
         return normalize_source(source)
@@ -60,16 +60,16 @@ class WrongPasswords:
 
     def may_try(self, source: str, now: float) -> bool:
         """True while the source has a try left."""
-        return self._count(host_prefix(source), now) <= MAX_WRONG_PASSWORDS - 1
+        return self._current_count(host_prefix(source), now) <= MAX_WRONG_PASSWORDS - 1
 
     def note(self, source: str, now: float) -> None:
         """Counts a wrong password."""
         key = host_prefix(source)
-        self._used[key] = (self._count(key, now) + 1, now)
+        self._used[key] = (self._current_count(key, now) + 1, now)
         self._used.move_to_end(key)
         if len(self._used) > self._max_sources:
             self._used.popitem(last=False)
 
-    def _count(self, key: str, now: float) -> float:
+    def _current_count(self, key: str, now: float) -> float:
         count, since = self._used.get(key, (0.0, now))
         return max(0.0, count - (now - since) / NEXT_TRY_S)

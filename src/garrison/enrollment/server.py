@@ -29,7 +29,7 @@ from garrison.core.errors import (
 )
 from garrison.core.limits.rate import RateLimit
 from garrison.core.limits.source_queue import SlotQueue
-from garrison.core.listener import PortListener, all_addresses, listening_socket, readable
+from garrison.core.listener import PortListener, open_listening_socket, wait_readable, wildcard_address
 from garrison.core.log import ProgramAdapter, printable
 from garrison.core.tasks import Stop, TaskSet, first_of, pause
 from garrison.core.version import PROTOCOL
@@ -159,12 +159,12 @@ class EnrollmentServer:
         self.listening.set()
         self.clients = PortListener(
             listener,
-            self._serve_soon,
+            self._start_client_task,
             max_silent=self._max_silent,
             silent_s=self._within_s,
-            room=self._room,
+            room=self._wait_for_capacity,
         )
-        accepting = self._task_set.start(self._accept(listener), name="accept")
+        accepting = self._task_set.start(self._accept_clients(listener), name="accept")
         try:
             while await pause(deps.clock, CHECK_PASSWORD_EVERY_S, stop):
                 self.fault()
@@ -174,7 +174,7 @@ class EnrollmentServer:
             listener.close()  # last, because the accepting task removes its descriptor from the loop
             await self._task_set.end()
 
-    async def _accept(self, listener: socket.socket) -> None:
+    async def _accept_clients(self, listener: socket.socket) -> None:
         """Accepts clients, and refuses them for a while after an enrollment that failed because the node is cut off."""
         clock = self._deps.clock
         while True:
@@ -206,7 +206,7 @@ class EnrollmentServer:
         request = b""
         async with asyncio.timeout(self._within_s):
             while health_check.is_incomplete(request):
-                await readable(connection)
+                await wait_readable(connection)
                 if not (data := connection.recv(max(map(len, health_check.REQUESTS)))):
                     break
                 request += data
@@ -233,24 +233,24 @@ class EnrollmentServer:
         else:
             log.info("%s Using password specified on file: etc/authd.pass", start)
 
-    def _serve_soon(self, connection: socket.socket, source: str) -> None:
+    def _start_client_task(self, connection: socket.socket, source: str) -> None:
         """Starts a task for a client that has sent its first byte."""
         source = normalize_source(source)
-        task = self._task_set.start(self._serve(connection, source), name=source)
+        task = self._task_set.start(self._serve_client(connection, source), name=source)
         self._clients.add(task)
-        task.add_done_callback(self._left)
+        task.add_done_callback(self._on_client_done)
 
-    def _left(self, task: asyncio.Task[None]) -> None:
+    def _on_client_done(self, task: asyncio.Task[None]) -> None:
         self._clients.discard(task)
         self._has_left.set()
 
-    async def _room(self) -> None:
+    async def _wait_for_capacity(self) -> None:
         """Returns when one more client may be accepted. The others wait in the kernel's queue."""
         while len(self._clients) >= self._max_clients:
             self._has_left.clear()
             await self._has_left.wait()
 
-    async def _serve(self, connection: socket.socket, source: str) -> None:
+    async def _serve_client(self, connection: socket.socket, source: str) -> None:
         writer: asyncio.StreamWriter | None = None
         try:
             if is_trusted(source, self._deps.proxies):
@@ -264,15 +264,15 @@ class EnrollmentServer:
             if health_check.is_incomplete(connection.recv(1, socket.MSG_PEEK)):
                 await self._answer_health_check(connection)
                 return
-            async with self._slot(source):
+            async with self._acquire_slot(source):
                 async with self._handshake_deadline():
                     reader, writer = await open_tls(connection, self._context, self._within_s)
                     line = await reader.readuntil(b"\n")
                 if not self._is_verified(writer, source):
                     return
-                agent = await self._answer(line, source, writer)
+                agent = await self._send_reply(line, source, writer)
             if agent is not None:
-                await self._until_delivered(agent, reader)
+                await self._confirm_key_delivery(agent, reader)
         except (
             TimeoutError,
             OSError,
@@ -306,7 +306,7 @@ class EnrollmentServer:
                 limit.reschedule(began + CROWDED_S)
 
     @contextlib.asynccontextmanager
-    async def _slot(self, source: str) -> AsyncIterator[None]:
+    async def _acquire_slot(self, source: str) -> AsyncIterator[None]:
         """Waits for a slot, and frees it afterwards."""
         turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         if not self._slots.take(turn, source):
@@ -315,15 +315,15 @@ class EnrollmentServer:
                 await turn
             except asyncio.CancelledError:
                 if turn.done() and not turn.cancelled():
-                    self._next_turn()
+                    self._release_slot()
                 self._slots.remove(turn)
                 raise
         try:
             yield
         finally:
-            self._next_turn()
+            self._release_slot()
 
-    def _next_turn(self) -> None:
+    def _release_slot(self) -> None:
         while (turn := self._slots.give_back()) is not None:
             if not turn.done():
                 turn.set_result(None)
@@ -332,7 +332,7 @@ class EnrollmentServer:
     def _is_verified(self, writer: asyncio.StreamWriter, source: str) -> bool:
         if not (self._config.ssl_agent_ca and self._config.ssl_verify_host):
             return True
-        if tls_store.names_source(writer.get_extra_info("peercert"), source):
+        if tls_store.certificate_matches_address(writer.get_extra_info("peercert"), source):
             return True
         log.warning("Unable to verify client certificate of %s: it does not name that address.", source)
         return False
@@ -345,7 +345,7 @@ class EnrollmentServer:
                 printable(str(error) or "timeout", 100),
             )
 
-    async def _answer(self, line: bytes, source: str, writer: asyncio.StreamWriter) -> Agent | None:
+    async def _send_reply(self, line: bytes, source: str, writer: asyncio.StreamWriter) -> Agent | None:
         """Sends the reply. Returns the enrolled agent, or None for a refusal."""
         reply, agent = await self._decide(line, source)
         writer.write(reply)
@@ -354,7 +354,7 @@ class EnrollmentServer:
             log.info("Agent key generated for '%s' (requested by %s)", agent.name, source)
         return agent
 
-    async def _until_delivered(self, agent: Agent, reader: asyncio.StreamReader) -> None:
+    async def _confirm_key_delivery(self, agent: Agent, reader: asyncio.StreamReader) -> None:
         """Waits until the client closes the connection, and confirms that it has its key."""
         async with asyncio.timeout(DELIVERED_WITHIN_S):
             while await reader.read(4096):
@@ -363,8 +363,8 @@ class EnrollmentServer:
 
     async def _decide(self, line: bytes, source: str) -> tuple[bytes, Agent | None]:
         try:
-            request = self._read(line, source)
-            agent = await self._deps.registry.enroll(self._order(request, source))
+            request = self._parse_request(line, source)
+            agent = await self._deps.registry.enroll(self._build_new_agent(request, source))
         except EnrollRefusal as refusal:
             return encode_refusal(refusal.text), None
         except DuplicateAgent as refusal:
@@ -384,7 +384,7 @@ class EnrollmentServer:
             return encode_refusal("Internal manager error"), None
         return encode_success(agent.entry), agent
 
-    def _read(self, line: bytes, source: str) -> EnrollRequest:
+    def _parse_request(self, line: bytes, source: str) -> EnrollRequest:
         now = self._deps.clock.monotonic()
         password = self._required_password(source, now)
         try:
@@ -431,10 +431,10 @@ class EnrollmentServer:
             raise EnrollRefusal(policy.NO_MASTER)
         return password
 
-    def _order(self, request: EnrollRequest, source: str) -> NewAgent:
+    def _build_new_agent(self, request: EnrollRequest, source: str) -> NewAgent:
         return NewAgent(
             name=request.name,
-            ip=policy.address_of(request, source, use_source_ip=self._config.use_source_ip),
+            ip=policy.choose_agent_address(request, source, use_source_ip=self._config.use_source_ip),
             groups=request.groups,
             key_hash=request.key_hash,
             source=source,
@@ -445,12 +445,14 @@ class EnrollmentServer:
 
 def open_listener(config: AuthConfig) -> socket.socket:
     """A listening socket on the configured address; `ConfigError` 1206 when the port is taken."""
-    address = config.local_ip or all_addresses(ipv6=config.ipv6)
+    address = config.local_ip or wildcard_address(ipv6=config.ipv6)
     try:
-        listener = listening_socket(address, config.port, BACKLOG)
+        listener = open_listening_socket(address, config.port, BACKLOG)
     except OSError as error:
-        found = f"(1206): Unable to Bind port '{config.port}' at {address} due to {error.strerror}"
-        raise ConfigError([Diagnostic(path="<auth>", line=0, found=found, expected="a free port")]) from error
+        message = f"(1206): Unable to Bind port '{config.port}' at {address} due to {error.strerror}"
+        raise ConfigError(
+            [Diagnostic(path="<auth>", line=0, found=message, expected="a free port")]
+        ) from error
     listener.setblocking(False)
     return listener
 
@@ -462,14 +464,14 @@ async def read_proxy_header(connection: socket.socket, source: str) -> str | Non
     """
     if connection.recv(1, socket.MSG_PEEK) not in PROXY_BEGINS:
         return source
-    reader, found = HeaderReader(), None
-    while found is None:
-        await readable(connection)
+    reader, parsed_header = HeaderReader(), None
+    while parsed_header is None:
+        await wait_readable(connection)
         if not (data := connection.recv(reader.missing_bytes)):
             return None
-        found = reader.feed(data, source)
-    await readable(connection)
-    return found[0] if connection.recv(1, socket.MSG_PEEK) else None
+        parsed_header = reader.feed(data, source)
+    await wait_readable(connection)
+    return parsed_header[0] if connection.recv(1, socket.MSG_PEEK) else None
 
 
 async def open_tls(

@@ -53,7 +53,11 @@ def make_certificate(now: datetime, names: Sequence[str] = ()) -> tuple[bytes, b
             x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier), critical=False
         )
     )
-    if alternatives := [found for name in dict.fromkeys(names) if (found := _alternative(name)) is not None]:
+    if alternatives := [
+        alternative_name
+        for name in dict.fromkeys(names)
+        if (alternative_name := _to_alternative_name(name)) is not None
+    ]:
         builder = builder.add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
     certificate = builder.sign(key, hashes.SHA256())
     key_pem = key.private_bytes(
@@ -62,7 +66,7 @@ def make_certificate(now: datetime, names: Sequence[str] = ()) -> tuple[bytes, b
     return certificate.public_bytes(serialization.Encoding.PEM), key_pem
 
 
-def _alternative(name: str) -> x509.GeneralName | None:
+def _to_alternative_name(name: str) -> x509.GeneralName | None:
     """The name as a certificate contains it; None for an invalid name."""
     try:
         return x509.IPAddress(ipaddress.ip_address(name))
@@ -101,15 +105,15 @@ def server_context(
             context.load_verify_locations(root / config.ssl_agent_ca)
             context.verify_mode = ssl.CERT_REQUIRED
     except (ssl.SSLError, OSError) as error:
-        found = f"the enrollment server's TLS settings do not work: {error.strerror or error}"
+        message = f"the enrollment server's TLS settings do not work: {error.strerror or error}"
         expected = "a certificate with its key (PEM), known ciphers, a readable CA file"
         raise ConfigError(
-            [Diagnostic(path=str(certificate), line=0, found=found, expected=expected)]
+            [Diagnostic(path=str(certificate), line=0, found=message, expected=expected)]
         ) from error
     return context
 
 
-def names_source(certificate: object, source: str) -> bool:
+def certificate_matches_address(certificate: object, source: str) -> bool:
     """True when a certificate, in the form of `getpeercert`, contains the address in its SAN or common name."""
     if not isinstance(certificate, dict):
         return False

@@ -12,7 +12,7 @@ from garrison.core.errors import ClusterDataLost, ClusterUnavailable, Refused
 from garrison.core.log import printable
 from garrison.filesync import manifest, merge, precondition
 from garrison.filesync.generated_store import GeneratedFiles
-from garrison.filesync.local_store import LocalStore, item_of
+from garrison.filesync.local_store import LocalStore, to_shared_item
 from garrison.filesync.manifest_sync import ManifestSync
 from garrison.filesync.step_store import StepStore
 from garrison.filesync.versions import FileVersion, decode_version
@@ -61,8 +61,8 @@ class SharedFileChanges:
         if self._shared.group_exists(name):
             raise Refused(f"The group already exists: {name}", 1711)
         path, template = f"etc/shared/{name}/agent.conf", self._shared.generated.template()
-        self._shared.steps.authors[path] = (item_of(template).digest, who)
-        with self._urgently(path):
+        self._shared.steps.authors[path] = (to_shared_item(template).digest, who)
+        with self._marking_urgent(path):
             await asyncio.to_thread(self._disk.write, path, template)
             await self._publish(lambda: path in self._shared.manifest.files)
 
@@ -75,7 +75,7 @@ class SharedFileChanges:
             raise Refused("The group does not exist", 1710)
         folder = f"etc/shared/{name}/"
         paths = [path for path in await asyncio.to_thread(self._disk.tree) if path.startswith(folder)]
-        with self._urgently(*paths):
+        with self._marking_urgent(*paths):
             for path in paths:
                 self._shared.manifest.removed.add(path)
                 await asyncio.to_thread(self._disk.delete, path)
@@ -99,21 +99,21 @@ class SharedFileChanges:
         `Refused` for a path that may not be shared, and 412 when the file does not meet `wanted` (see `precondition`).
         """
         self._require_master()
-        if manifest.kind_of(path) is None:
+        if manifest.shared_file_kind(path) is None:
             raise Refused(f"{printable(path)} is not a file that nodes share", 1006)
         content = None if digest is None else await self.content_of(digest)
-        with self._urgently(path):
+        with self._marking_urgent(path):
             async with self._lock:  # no other change comes between the check and the write
                 if digest is not None:
                     self._shared.steps.authors[path] = (digest, who)
-                await asyncio.to_thread(self._change, path, content, wanted)
+                await asyncio.to_thread(self._write_or_delete, path, content, wanted)
             files = self._shared.manifest
             if digest is None:
                 await self._publish(lambda: path not in files.files)
             else:
                 await self._publish(lambda: path in files.files and files.files[path].digest == digest)
 
-    def _change(self, path: str, content: bytes | None, wanted: Sequence[str]) -> None:
+    def _write_or_delete(self, path: str, content: bytes | None, wanted: Sequence[str]) -> None:
         if wanted and not precondition.is_met(wanted, self._disk.digest_of(path)):
             raise Refused(
                 f"{printable(path)} has changed meanwhile: nothing was written", precondition.CHANGED
@@ -129,7 +129,7 @@ class SharedFileChanges:
 
         `Refused` for a path that may not be shared, and for a secret.
         """
-        if manifest.kind_of(path) is None or path in manifest.FILES:
+        if manifest.shared_file_kind(path) is None or path in manifest.FILES:
             raise Refused(f"{printable(path)} is not a file with versions", 1006)
         former = await self._shared.steps.versions.read(path)
         now = await self._shared.manifest.bucket().get(path)
@@ -138,12 +138,14 @@ class SharedFileChanges:
     async def version(self, path: str, digest: str) -> bytes:
         """The content of a version of the file. `Refused` 1006 when the file has no such version."""
         now, former = await self.versions(path)
-        if not any(each is not None and each.item.digest == digest for each in (now, *former)):
+        if not any(
+            file_version is not None and file_version.item.digest == digest for file_version in (now, *former)
+        ):
             raise Refused(f"{printable(path)} has no such version", 1006)
         return await self.content_of(digest)
 
     @contextlib.contextmanager
-    def _urgently(self, *paths: str) -> Iterator[None]:
+    def _marking_urgent(self, *paths: str) -> Iterator[None]:
         self.urgent.update(paths)
         try:
             yield

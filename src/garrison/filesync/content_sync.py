@@ -11,7 +11,7 @@ from garrison.core.tasks import first_of, start
 from garrison.filesync.local_store import LocalStore
 from garrison.filesync.manifest import PublishFile, SharedItem, Step, Tree, WriteFile
 from garrison.filesync.manifest_sync import ManifestSync
-from garrison.filesync.planner import held_back
+from garrison.filesync.planner import find_blocked_paths
 
 ROUND_WAITS_S = 1.0
 """Time for which a round waits for the contents that it has asked for. Later ones wake another round."""
@@ -36,7 +36,7 @@ class ContentSync:
         self.paths: dict[str, str] = {}
         """Digest -> path, of the contents that the last round needed."""
 
-    async def late_paths(self, steps: Sequence[Step], local: Tree) -> set[str]:
+    async def start_transfers(self, steps: Sequence[Step], local: Tree) -> set[str]:
         """Start the transfers of these steps and end all others. Return the paths whose steps must wait."""
         items: dict[Step, SharedItem] = {step: step.item for step in steps if isinstance(step, WriteFile)}
         items |= {step: local[step.path] for step in steps if isinstance(step, PublishFile)}
@@ -46,7 +46,9 @@ class ContentSync:
         started = []
         for step in sorted(items, key=lambda step: items[step].size):
             if keys[step] not in self._moves:
-                self._moves[keys[step]] = task = start(self._move(step, items[step]), name="shared content")
+                self._moves[keys[step]] = task = start(
+                    self._transfer_content(step, items[step]), name="shared content"
+                )
                 started.append(task)
         if started:
             self._is_waiting = True
@@ -54,9 +56,11 @@ class ContentSync:
                 await first_of(asyncio.wait(started), self._clock.sleep(ROUND_WAITS_S))
             finally:
                 self._is_waiting = False
-        return held_back(steps, {step.path for step, key in keys.items() if not self._moves[key].done()})
+        return find_blocked_paths(
+            steps, {step.path for step, key in keys.items() if not self._moves[key].done()}
+        )
 
-    async def _move(self, step: Step, item: SharedItem) -> bytes | GarrisonError:
+    async def _transfer_content(self, step: Step, item: SharedItem) -> bytes | GarrisonError:
         try:
             async with self._small if item.size <= SMALL_BYTES else self._large:
                 if isinstance(step, WriteFile):

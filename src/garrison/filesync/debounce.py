@@ -24,7 +24,7 @@ def group_of(path: str) -> str:
     return group if slash and path.startswith(GROUPS) else ""
 
 
-def by_group(tree: Tree) -> dict[str, dict[str, str]]:
+def digests_by_group(tree: Tree) -> dict[str, dict[str, str]]:
     """Group -> path -> digest."""
     groups: dict[str, dict[str, str]] = {}
     for path, item in tree.items():
@@ -49,7 +49,7 @@ class EditDebouncer:
 
     def scan(self, tree: Tree, now: float) -> None:
         """Compares the disk with the last scan. At the first scan no folder counts as edited."""
-        groups = by_group(tree)
+        groups = digests_by_group(tree)
         before, self._seen = self._seen, groups
         if before is None:
             return
@@ -57,13 +57,13 @@ class EditDebouncer:
             if before.get(group) != groups.get(group):
                 edit = self._edits.setdefault(group, _PendingEdit(now, now))
                 edit.last = now
-        self._edits = {group: edit for group, edit in self._edits.items() if not self._is_over(edit, now)}
+        self._edits = {group: edit for group, edit in self._edits.items() if not self._has_settled(edit, now)}
 
     def wrote(self, tree: Tree) -> None:
         """Notes the node's own writes, which are no edits by hand."""
-        self._seen = by_group(tree)
+        self._seen = digests_by_group(tree)
 
-    def _is_over(self, edit: _PendingEdit, now: float) -> bool:
+    def _has_settled(self, edit: _PendingEdit, now: float) -> bool:
         return now - edit.last >= self.quiet_s or now - edit.first >= MAX_QUIET_TIMES * self.quiet_s
 
     def is_edited(self, group: str) -> bool:

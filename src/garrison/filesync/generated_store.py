@@ -10,7 +10,7 @@ from garrison.core.log import ClusterAdapter
 from garrison.filesync import merge
 from garrison.filesync.debounce import GROUPS, group_of
 from garrison.filesync.group_store import AR_CONF, GroupStore
-from garrison.filesync.local_store import LocalStore, item_of
+from garrison.filesync.local_store import LocalStore, to_shared_item
 from garrison.filesync.manifest import SharedItem
 from garrison.filesync.step_store import WriteFaults
 
@@ -32,7 +32,7 @@ class GeneratedFiles:
         template = self._root / "etc/shared/agent-template.conf"
         return template.read_bytes() if template.is_file() else merge.AGENT_CONF_TEMPLATE
 
-    async def fill_groups(self, local: dict[str, SharedItem]) -> dict[str, SharedItem]:
+    async def add_missing_agent_confs(self, local: dict[str, SharedItem]) -> dict[str, SharedItem]:
         """The files on the disk, after each empty group folder of an operator got an `agent.conf`."""
         filled = {group_of(path) for path in local}
         changed = False
@@ -48,7 +48,7 @@ class GeneratedFiles:
 
     async def keep_ar_conf(self, local: dict[str, SharedItem], content: bytes) -> dict[str, SharedItem]:
         """The files on the disk, after edits of `ar.conf` were replaced by `content`; empty content changes nothing."""
-        if not content or local.get(AR_CONF) == (wanted := item_of(content)):
+        if not content or local.get(AR_CONF) == (wanted := to_shared_item(content)):
             return local
         try:
             await asyncio.to_thread(self._disk.write, AR_CONF, content)

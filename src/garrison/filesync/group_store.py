@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 
 from garrison.core.errors import Refused, StoreError
 from garrison.filesync import merge
-from garrison.filesync.debounce import GROUPS, by_group
-from garrison.filesync.local_store import LocalStore, item_of
+from garrison.filesync.debounce import GROUPS, digests_by_group
+from garrison.filesync.local_store import LocalStore, to_shared_item
 from garrison.filesync.manifest import Tree
 from garrison.wire.merged import exclusion_reason
 
@@ -44,7 +44,7 @@ class Versions:
     ar_conf: bytes | None = None
 
 
-def _bundle_of(groups: tuple[str, ...], versions: Versions) -> merge.FileBundle | None:
+def _build_bundle(groups: tuple[str, ...], versions: Versions) -> merge.FileBundle | None:
     folders = {name: version.files for name, version in versions.groups.items()}
     return merge.make_bundle(groups, folders, versions.ar_conf)
 
@@ -60,7 +60,7 @@ class BundleSums:
         """Return True when an agent of these groups that reported this checksum lacks their present files."""
         groups = groups or (merge.DEFAULT_GROUP,)
         if groups not in self._sums:
-            bundle = _bundle_of(groups, self._versions)
+            bundle = _build_bundle(groups, self._versions)
             self._sums[groups] = None if bundle is None else bundle.md5
         return self._sums[groups] not in (None, merged_sum)
 
@@ -94,7 +94,7 @@ class GroupStore:
 
     def read(self, tree: Tree, is_whole: Callable[[str], bool]) -> Versions:
         """The versions of `tree` for all whole groups, and the present ones of the others. Safe in any thread."""
-        former, digests, here = self._versions.groups, by_group(tree), set(self._disk.groups())
+        former, digests, here = self._versions.groups, digests_by_group(tree), set(self._disk.groups())
         groups: dict[str, GroupVersion] = {}
         for group in here | former.keys():
             version = former.get(group)
@@ -118,7 +118,7 @@ class GroupStore:
                 content = self._disk.read(path)
             except StoreError:
                 return None
-            if item_of(content).digest != digest:
+            if to_shared_item(content).digest != digest:
                 return None
             name = path.removeprefix(f"{GROUPS}{group}/")
             files[name] = content
@@ -137,28 +137,28 @@ class GroupStore:
         if groups not in self._bundles:
             if len(self._bundles) > MAX_BUNDLES:
                 self._bundles.clear()
-            self._bundles[groups] = _bundle_of(groups, self._versions)
+            self._bundles[groups] = _build_bundle(groups, self._versions)
         return self._bundles[groups]
 
     def files_of(self, group: str) -> list[tuple[str, str]]:
         """(file, MD5 in hex) of each file of the group, including the bundle. `Refused` 1710."""
         return [
             (name, hashlib.md5(data, usedforsecurity=False).hexdigest())
-            for name, data in sorted(self._contents(group).items())
+            for name, data in sorted(self._read_contents(group).items())
         ]
 
     def contents_of(self, group: str) -> dict[str, bytes]:
         """File -> content of the group, including the bundle and the `ar.conf` in it. `Refused` 1710."""
         ar_conf = self._versions.ar_conf
-        return {**self._contents(group), **({} if ar_conf is None else {"ar.conf": ar_conf})}
+        return {**self._read_contents(group), **({} if ar_conf is None else {"ar.conf": ar_conf})}
 
-    def _contents(self, group: str) -> dict[str, bytes]:
+    def _read_contents(self, group: str) -> dict[str, bytes]:
         """The group's files on the disk, including files that agents do not get yet, and the bundle."""
         if not self.exists(group):
             raise Refused("The group does not exist", 1710)
         version = self._versions.groups.get(group, GroupVersion())
         contents = {}
-        for path, digest in by_group(self.tree).get(group, {}).items():
+        for path, digest in digests_by_group(self.tree).get(group, {}).items():
             name = path.removeprefix(f"{GROUPS}{group}/")
             if version.digests.get(path) == digest:
                 contents[name] = version.files[name]
@@ -171,7 +171,11 @@ class GroupStore:
 
     def left_out(self) -> dict[str, str]:
         """Shared files that agents do not get: path below the home -> reason."""
-        return {path: why for each in self._versions.groups.values() for path, why in each.left_out.items()}
+        return {
+            path: why
+            for group_version in self._versions.groups.values()
+            for path, why in group_version.left_out.items()
+        }
 
     def all_left_out(self) -> dict[str, str]:
         """All files in shared folders that are not shared or not sent to agents: path below the home -> reason."""

@@ -15,7 +15,14 @@ from pathlib import Path
 
 from garrison.core.errors import StoreError
 from garrison.core.files import make_folder, write_atomic, write_new
-from garrison.filesync.manifest import FILES, FOLDERS, MAX_FILE_BYTES, SharedItem, is_generated, kind_of
+from garrison.filesync.manifest import (
+    FILES,
+    FOLDERS,
+    MAX_FILE_BYTES,
+    SharedItem,
+    is_generated,
+    shared_file_kind,
+)
 
 Signature = tuple[int, int, int, int, int]
 
@@ -47,7 +54,7 @@ class LinkTarget:
     is_by_operator: bool
 
 
-def why_refused(target: LinkTarget, folder: str, host_mounts: frozenset[int]) -> str:
+def refusal_reason(target: LinkTarget, folder: str, host_mounts: frozenset[int]) -> str:
     """The reason why the target is not shared; empty when it is shared.
 
     `folder` is the real path of the folder of shared files. `host_mounts` has the mounts of `/` and of the home.
@@ -61,7 +68,7 @@ def why_refused(target: LinkTarget, folder: str, host_mounts: frozenset[int]) ->
     return ""
 
 
-def mount_kinds(mountinfo: str) -> dict[int, str]:
+def parse_mount_types(mountinfo: str) -> dict[int, str]:
     """Mount id -> type of its file system, from the text of `/proc/self/mountinfo`.
 
     36 35 98:0 /root /mount/point rw,noatime master:1 - ext3 /dev/root rw
@@ -103,27 +110,30 @@ class LocalStore:
 
     def is_unread(self, path: str) -> bool:
         """True when the last `tree` found the file or a folder above it, but could not read it."""
-        return any(path == each or path.startswith(each + "/") for each in self._last.unread)
+        return any(
+            path == unreadable_path or path.startswith(unreadable_path + "/")
+            for unreadable_path in self._last.unread
+        )
 
     def tree(self) -> dict[str, SharedItem]:
         """All files on the disk that can be shared."""
         scan = _Scan()
         for folder in FOLDERS:
-            self._walk(folder, scan, ())
+            self._scan_folder(folder, scan, ())
         for path in FILES:
-            self._take(path, scan)
+            self._scan_file(path, scan)
         self._known = {path: known for path, known in self._known.items() if path in scan.found}
         self._last = scan
         return scan.found
 
-    def _walk(self, folder: str, scan: _Scan, above: tuple[tuple[int, int], ...]) -> None:
+    def _scan_folder(self, folder: str, scan: _Scan, above: tuple[tuple[int, int], ...]) -> None:
         """`above` has device and inode of the folders on the way, to detect a link that leads back to one of them."""
         try:
             status = os.stat(self._root / folder)
             if (status.st_dev, status.st_ino) in above:
                 scan.left_out[folder] = "it is a link to a folder that holds it"
                 return
-            if above and (self._root / folder).is_symlink() and (why := self._why_refused(folder)):
+            if above and (self._root / folder).is_symlink() and (why := self._path_refusal_reason(folder)):
                 scan.left_out[folder] = why
                 return
             with os.scandir(self._root / folder) as entries:
@@ -131,17 +141,17 @@ class LocalStore:
         except FileNotFoundError:
             return
         except OSError as error:
-            scan.fail(folder, _reason(error))
+            scan.fail(folder, _describe_os_error(error))
             return
         for name, is_folder in names:
             path = f"{folder}/{name}"
             if not is_folder:
-                self._take(path, scan)
+                self._scan_file(path, scan)
             elif not name.startswith("."):
-                self._walk(path, scan, (*above, (status.st_dev, status.st_ino)))
+                self._scan_folder(path, scan, (*above, (status.st_dev, status.st_ino)))
 
-    def _take(self, path: str, scan: _Scan) -> None:
-        if kind_of(path) is None:
+    def _scan_file(self, path: str, scan: _Scan) -> None:
+        if shared_file_kind(path) is None:
             if not is_generated(path):
                 scan.left_out[path] = "the name is too long or has a character that shared files cannot have"
             return
@@ -151,20 +161,20 @@ class LocalStore:
                 scan.left_out[path] = "it is not a regular file"
             elif status.st_size > MAX_FILE_BYTES:
                 scan.left_out[path] = f"it is larger than {MAX_FILE_BYTES >> 20} MiB"
-            elif why := self._why_refused(path) if (self._root / path).is_symlink() else "":
+            elif why := self._path_refusal_reason(path) if (self._root / path).is_symlink() else "":
                 scan.left_out[path] = why
             else:
-                scan.found[path] = self._item(path, status)
+                scan.found[path] = self._get_cached_item(path, status)
         except FileNotFoundError:
             if os.path.lexists(self._root / path):
                 scan.fail(path, "it is a link to a file that is not there")
         except OSError as error:
-            scan.fail(path, _reason(error))
+            scan.fail(path, _describe_os_error(error))
         except StoreError as error:
             if os.path.lexists(self._root / path):
                 scan.fail(path, error.reason)
 
-    def _item(self, path: str, status: os.stat_result) -> SharedItem:
+    def _get_cached_item(self, path: str, status: os.stat_result) -> SharedItem:
         signature = (
             status.st_dev,
             status.st_ino,
@@ -174,7 +184,7 @@ class LocalStore:
         )
         known = self._known.get(path)
         if known is None or known[0] != signature:
-            known = self._known[path] = (signature, item_of(self.read(path)))
+            known = self._known[path] = (signature, to_shared_item(self.read(path)))
         return known[1]
 
     def read(self, path: str) -> bytes:
@@ -182,31 +192,33 @@ class LocalStore:
         try:
             descriptor = os.open(self._root / path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
             with os.fdopen(descriptor, "rb") as file:
-                if why := self._why_not_open(path, descriptor):
+                if why := self._open_file_refusal_reason(path, descriptor):
                     raise StoreError(str(self._root / path), why)
                 return file.read(MAX_FILE_BYTES + 1)
         except OSError as error:
-            raise StoreError(str(self._root / path), _reason(error)) from error
+            raise StoreError(str(self._root / path), _describe_os_error(error)) from error
 
-    def _why_refused(self, path: str) -> str:
+    def _path_refusal_reason(self, path: str) -> str:
         descriptor = os.open(self._root / path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
         try:
-            return self._why_not_open(path, descriptor)
+            return self._open_file_refusal_reason(path, descriptor)
         finally:
             os.close(descriptor)
 
-    def _why_not_open(self, path: str, descriptor: int) -> str:
+    def _open_file_refusal_reason(self, path: str, descriptor: int) -> str:
         """The reason why the open file may not be shared; empty when it may.
 
         It checks the open file itself, so that nobody can exchange a link between the check and the reading.
         """
-        folder = next((each for each in FOLDERS if path.startswith(each + "/")), "")
+        folder = next(
+            (shared_folder for shared_folder in FOLDERS if path.startswith(shared_folder + "/")), ""
+        )
         real_folder = os.path.realpath(self._root / folder) if folder else os.path.realpath(self._root / path)
         real_path = str(Path(f"/proc/self/fd/{descriptor}").readlink())
         if real_path.startswith(real_folder + "/") or (not folder and not (self._root / path).is_symlink()):
             return ""
-        mount = _mount_of(descriptor)
-        kinds = mount_kinds(Path("/proc/self/mountinfo").read_text("utf-8", "surrogateescape"))
+        mount = _read_mount_id(descriptor)
+        kinds = parse_mount_types(Path("/proc/self/mountinfo").read_text("utf-8", "surrogateescape"))
         target = LinkTarget(
             path=real_path,
             mount=mount,
@@ -215,8 +227,8 @@ class LocalStore:
                 link.lstat().st_uid in (0, os.geteuid()) for link in self._links_on_the_way(path)
             ),
         )
-        return why_refused(
-            target, real_folder, frozenset(_mount_of_path(each) for each in (Path("/"), self._root))
+        return refusal_reason(
+            target, real_folder, frozenset(_mount_of_path(host_path) for host_path in (Path("/"), self._root))
         )
 
     def _links_on_the_way(self, path: str) -> Iterator[Path]:
@@ -228,38 +240,38 @@ class LocalStore:
 
     def digest_of(self, path: str) -> str | None:
         """SHA-256 in hex of the file's content; None when there is no file."""
-        return item_of(self.read(path)).digest if os.path.lexists(self._root / path) else None
+        return to_shared_item(self.read(path)).digest if os.path.lexists(self._root / path) else None
 
     def write(self, path: str, content: bytes) -> None:
         """Writes `content` to `path` atomically. `StoreError` for a path outside the catalogue, and for links."""
-        target = self._checked(path)
+        target = self._validate_path(path)
         make_folder(target.parent, 0o770)
-        write_atomic(target, content, _mode_of(path))
+        write_atomic(target, content, _file_mode(path))
 
-    def set_aside(self, path: str, shared: SharedItem | None) -> bool:
+    def back_up_file(self, path: str, shared: SharedItem | None) -> bool:
         """True after copying the file to REPLACED; False when it is absent or has the content `shared`.
 
         An earlier copy of the same path is replaced. `StoreError` when the copy fails.
         """
-        if not self._checked(path).is_file():
+        if not self._validate_path(path).is_file():
             return False
         content = self.read(path)
         copy = self._root / REPLACED / path
-        if item_of(content) == shared:
+        if to_shared_item(content) == shared:
             return False
         make_folder(copy.parent, 0o770)
-        write_atomic(copy, content, _mode_of(path))
+        write_atomic(copy, content, _file_mode(path))
         return True
 
     def create(self, path: str, content: bytes) -> bool:
         """Creates the file and returns True; False when something exists there already."""
-        target = self._checked(path, is_new=True)
+        target = self._validate_path(path, is_new=True)
         make_folder(target.parent, 0o770)
-        return write_new(target, content, _mode_of(path))
+        return write_new(target, content, _file_mode(path))
 
     def delete(self, path: str) -> None:
         """Deletes the file, and folders below its group that are empty afterwards."""
-        target = self._checked(path)
+        target = self._validate_path(path)
         try:
             target.unlink(missing_ok=True)
             folder = target.parent
@@ -269,12 +281,12 @@ class LocalStore:
                 folder = folder.parent
         except OSError as error:
             if not isinstance(error, FileNotFoundError) and os.path.lexists(target):
-                raise StoreError(str(target), _reason(error)) from error
+                raise StoreError(str(target), _describe_os_error(error)) from error
 
-    def _checked(self, path: str, *, is_new: bool = False) -> Path:
+    def _validate_path(self, path: str, *, is_new: bool = False) -> Path:
         """The absolute path of a file. Links belong to the operator: they are neither replaced nor followed for
         writing."""
-        if kind_of(path) is None:
+        if shared_file_kind(path) is None:
             raise StoreError(path, "not a path that may be shared")
         link = next(self._links_on_the_way(path), None)
         if link is not None and not (is_new and link == self._root / path):
@@ -291,14 +303,14 @@ class LocalStore:
         except FileNotFoundError:
             return []
         except OSError as error:
-            raise StoreError(str(self._root / "etc/shared"), _reason(error)) from error
+            raise StoreError(str(self._root / "etc/shared"), _describe_os_error(error)) from error
 
     def has_group(self, name: str) -> bool:
         """True when the group has a folder."""
         return (self._root / "etc/shared" / name).is_dir()
 
 
-def item_of(content: bytes) -> SharedItem:
+def to_shared_item(content: bytes) -> SharedItem:
     """Digest and size of a content."""
     return SharedItem(digest=hashlib.sha256(content).hexdigest(), size=len(content))
 
@@ -310,15 +322,15 @@ def _is_folder(entry: os.DirEntry[str]) -> bool:
         return False
 
 
-def _mode_of(path: str) -> int:
+def _file_mode(path: str) -> int:
     return 0o640 if path in FILES else 0o660
 
 
-def _reason(error: OSError) -> str:
+def _describe_os_error(error: OSError) -> str:
     return error.strerror or str(error)
 
 
-def _mount_of(descriptor: int) -> int:
+def _read_mount_id(descriptor: int) -> int:
     """The kernel's number of the mount that holds the open file."""
     for line in Path(f"/proc/self/fdinfo/{descriptor}").read_text("ascii").splitlines():
         name, _, value = line.partition(":")
@@ -330,6 +342,6 @@ def _mount_of(descriptor: int) -> int:
 def _mount_of_path(path: Path) -> int:
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        return _mount_of(descriptor)
+        return _read_mount_id(descriptor)
     finally:
         os.close(descriptor)

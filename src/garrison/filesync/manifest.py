@@ -106,7 +106,7 @@ Step = PublishFile | WithdrawFile | WriteFile | DeleteFile
 Tree = Mapping[str, SharedItem]
 
 
-def kind_of(path: str) -> str | None:
+def shared_file_kind(path: str) -> str | None:
     """The kind in FOLDERS or FILES for a path that may be shared; None for any other.
 
     Such a path is relative, below a folder of the catalogue, and has printable parts that do not begin with a dot.
@@ -115,12 +115,12 @@ def kind_of(path: str) -> str | None:
     if path in FILES:
         return FILES[path]
     for folder, kind in FOLDERS.items():
-        if path.startswith(folder + "/") and _is_plain(path[len(folder) + 1 :]):
+        if path.startswith(folder + "/") and _is_valid_relative_path(path[len(folder) + 1 :]):
             return kind
     return None
 
 
-def _is_plain(rest: str) -> bool:
+def _is_valid_relative_path(rest: str) -> bool:
     if len(rest.encode("utf-8", "surrogatepass")) > MAX_PATH_BYTES:
         return False
     parts = rest.split("/")
@@ -132,7 +132,7 @@ def _is_plain(rest: str) -> bool:
 
 def is_feed_part(path: str) -> bool:
     """True for a part of the vulnerability feed. Parts are large and change daily, so they have no versions."""
-    return kind_of(path) == "vulnerabilities" and path.endswith(".part")
+    return shared_file_kind(path) == "vulnerabilities" and path.endswith(".part")
 
 
 def is_generated(path: str) -> bool:
@@ -141,7 +141,9 @@ def is_generated(path: str) -> bool:
     return any(part.startswith(".") for part in parts) or _GENERATED.fullmatch(parts[-1]) is not None
 
 
-def plan(base: Tree, local: Tree, truth: Tree, *, is_master: bool, is_complete: bool) -> list[Step]:
+def plan_sync_steps(
+    base: Tree, local: Tree, truth: Tree, *, is_master: bool, is_complete: bool
+) -> list[Step]:
     """The steps that make disk and manifest equal, sorted by path.
 
     `is_complete` is False before a master has published all its files. Until then a master publishes all it has, and
@@ -151,14 +153,14 @@ def plan(base: Tree, local: Tree, truth: Tree, *, is_master: bool, is_complete: 
     for path in sorted({*local, *truth, *base}):
         here, there = local.get(path), truth.get(path)
         if here != there:
-            choose = _step if is_complete else _first_step
+            choose = _plan_step if is_complete else _plan_initial_step
             step = choose(path, base.get(path), here, there, is_master)
             if step is not None:
                 steps.append(step)
     return steps
 
 
-def _step(
+def _plan_step(
     path: str, base: SharedItem | None, here: SharedItem | None, there: SharedItem | None, is_master: bool
 ) -> Step | None:
     edited_here = here != base
@@ -169,7 +171,7 @@ def _step(
     return DeleteFile(path, edited=edited_here)
 
 
-def _first_step(
+def _plan_initial_step(
     path: str, base: SharedItem | None, here: SharedItem | None, there: SharedItem | None, is_master: bool
 ) -> Step | None:
     """The step while the manifest is not complete: files are only added or published."""
@@ -186,7 +188,7 @@ def only_adds(steps: Iterable[Step], local: Container[str]) -> bool:
     )
 
 
-def common(local: Tree, truth: Tree) -> dict[str, SharedItem]:
+def find_identical_files(local: Tree, truth: Tree) -> dict[str, SharedItem]:
     """The files that are equal on disk and in the manifest: the next base."""
     return {path: item for path, item in truth.items() if local.get(path) == item}
 
@@ -211,7 +213,7 @@ def decode_base(text: bytes) -> tuple[dict[str, SharedItem], TableCopy]:
         tree = {
             path: SharedItem(digest=str(digest), size=int(size))
             for path, (digest, size) in fields.items()
-            if kind_of(path)
+            if shared_file_kind(path)
         }
         if _ORIGIN in fields:
             table, position = fields[_ORIGIN]

@@ -11,7 +11,7 @@ import logging
 from dataclasses import replace
 
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink, FileStore
-from garrison.coordination.table_id import TableId, decode_table_id, encode_table_id, filled_from
+from garrison.coordination.table_id import TableId, decode_table_id, encode_table_id, table_id_from_copy
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError
@@ -70,9 +70,9 @@ class ManifestSync:
     async def _watch_table(self, stop: Stop) -> None:
         self._bucket = await self._link.bucket("manifest")
         self._store = await self._link.files("shared")
-        await self._watch(self._bucket, stop)
+        await self._watch_bucket(self._bucket, stop)
 
-    async def _watch(self, bucket: Bucket, stop: Stop) -> None:
+    async def _watch_bucket(self, bucket: Bucket, stop: Stop) -> None:
         fresh: dict[str, SharedItem] | None = {}
         table: TableId | None = None
 
@@ -95,14 +95,14 @@ class ManifestSync:
             self.position = max(self.position, change.revision)
             target = self.files if fresh is None else fresh
             if isinstance(change, BucketEntry) and change.key == manifest.COMPLETE:
-                table = self._read_table(change)
+                table = self._read_table_id(change)
                 self.table = table if fresh is None else self.table
                 self.part_heard_at = None
                 self._wake.set()
                 continue
             self.part_heard_at = self._clock.monotonic()
             if isinstance(change, BucketEntry):
-                self._learn(target, change)
+                self._apply_entry(target, change)
                 self.removed.discard(change.key)
             else:
                 target.pop(change.key, None)
@@ -110,7 +110,7 @@ class ManifestSync:
                 if change.revision:
                     self.removed.add(change.key)
 
-    def _read_table(self, entry: BucketEntry) -> TableId:
+    def _read_table_id(self, entry: BucketEntry) -> TableId:
         self.revisions[entry.key] = entry.revision
         try:
             return decode_table_id(entry.value)
@@ -118,8 +118,8 @@ class ManifestSync:
             self._log.warning("The id of the manifest is ignored: %s", error.reason)
             return TableId()
 
-    def _learn(self, target: dict[str, SharedItem], entry: BucketEntry) -> None:
-        if manifest.kind_of(entry.key) is None:
+    def _apply_entry(self, target: dict[str, SharedItem], entry: BucketEntry) -> None:
+        if manifest.shared_file_kind(entry.key) is None:
             self._log.warning("Path outside the catalogue in the manifest ignored: %s", printable(entry.key))
             return
         self.revisions[entry.key] = entry.revision
@@ -157,7 +157,7 @@ class ManifestSync:
         table = self.table
         if table is None or not table.id:
             last_revision = max(self.revisions.values(), default=0)
-            table = replace(filled_from(self._planner.copy, self._entropy), restored_at=last_revision)
+            table = replace(table_id_from_copy(self._planner.copy, self._entropy), restored_at=last_revision)
         try:
             key = manifest.COMPLETE
             await self.write(key, encode_table_id(table), self.revisions.get(key, 0))

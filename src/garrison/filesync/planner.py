@@ -1,7 +1,7 @@
 """Plans one round of a node's shared files, and stops mass deletions that only a fault explains. Pure.
 
-`manifest.plan` compares disk and truth path by path. This module remembers what both last had in common (the base), and
-recognizes a manifest that lost its files.
+`manifest.plan_sync_steps` compares disk and truth path by path. This module remembers what both last had in common (the
+base), and recognizes a manifest that lost its files.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ MAX_DELETED_BY_HAND = 10
 """Files that an operator may always delete together on the master's disk."""
 
 
-def held_back(steps: Sequence[Step], moving: set[str]) -> set[str]:
+def find_blocked_paths(steps: Sequence[Step], moving: set[str]) -> set[str]:
     """Return the paths of the steps that wait while the contents of `moving` are under way, including those.
 
     The master publishes a group's files together. A deletion waits for its group or kind, because it may be half of a
@@ -28,7 +28,7 @@ def held_back(steps: Sequence[Step], moving: set[str]) -> set[str]:
     """
 
     def area(path: str) -> tuple[str | None, str]:
-        return manifest.kind_of(path), group_of(path)
+        return manifest.shared_file_kind(path), group_of(path)
 
     def waits(step: Step) -> bool:
         if isinstance(step, DeleteFile | WithdrawFile) or step.path == manifest.FEED:
@@ -62,16 +62,16 @@ class SharedPlanner:
         self.alarm = ""
         if table is None:
             may_act = is_master or not self.base
-            steps = manifest.plan(self.base, local, truth, is_master=is_master, is_complete=False)
+            steps = manifest.plan_sync_steps(self.base, local, truth, is_master=is_master, is_complete=False)
             return steps if may_act else []
         if self.copy.table.id in ("", table.id):
-            steps = manifest.plan(self.base, local, truth, is_master=is_master, is_complete=True)
+            steps = manifest.plan_sync_steps(self.base, local, truth, is_master=is_master, is_complete=True)
             removals = {
                 step.path
                 for step in steps
                 if isinstance(step, DeleteFile | WithdrawFile) and step.path not in ordered
             }
-            if not self._is_loss(removals, local, truth):
+            if not self._looks_like_data_loss(removals, local, truth):
                 return steps
             what = "are gone from its disk" if is_master else "are not in the cluster any more"
             self.alarm = (
@@ -79,9 +79,9 @@ class SharedPlanner:
                 "with --accept-loss when they were deleted on purpose"
             )
             return [step for step in steps if step.path not in removals]
-        if table.holds_for(self.copy):  # the cluster was recovered: its files replace the local ones
-            return manifest.plan({}, local, truth, is_master=False, is_complete=True)
-        steps = manifest.plan({}, local, truth, is_master=is_master, is_complete=True)
+        if table.is_continuation_of(self.copy):  # the cluster was recovered: its files replace the local ones
+            return manifest.plan_sync_steps({}, local, truth, is_master=False, is_complete=True)
+        steps = manifest.plan_sync_steps({}, local, truth, is_master=is_master, is_complete=True)
         if table.is_behind(self.copy):  # a file that this node lacks was deleted on purpose
             if all(step.path == AR_CONF for step in steps):
                 return steps
@@ -96,7 +96,7 @@ class SharedPlanner:
         )
         return []
 
-    def _is_loss(self, removals: set[str], local: Tree, truth: Tree) -> bool:
+    def _looks_like_data_loss(self, removals: set[str], local: Tree, truth: Tree) -> bool:
         """True when a fault explains these removals. Nobody edits the engine by hand, so few files count there."""
         lost_by_engine = (removals & self.base.keys()) - truth.keys()
         counted = removals if len(removals) > MAX_DELETED_BY_HAND else lost_by_engine
@@ -113,10 +113,10 @@ class SharedPlanner:
             return False
         if table is not None and table.id != self.copy.table.id:
             self.base = {path: item for path, item in self.base.items() if path in truth}
-            if not table.holds_for(self.copy):
+            if not table.is_continuation_of(self.copy):
                 self.former = self.copy
             self.copy = TableCopy(table, position)
         elif table is not None:
             self.copy = TableCopy(table, max(position, self.copy.position))
-        self.base |= manifest.common(local, truth)
+        self.base |= manifest.find_identical_files(local, truth)
         return before != (self.copy, self.base)

@@ -23,7 +23,7 @@ MAX_TAGS = 16
 """Entity tags of one conditional request."""
 
 
-def wanted_by(headers: Mapping[str, str]) -> tuple[str, ...]:
+def parse_precondition(headers: Mapping[str, str]) -> tuple[str, ...]:
     """Digests, `PRESENT` or `ABSENT`, one of which must match; empty without a condition. `ValueError` for an invalid
     one.
 

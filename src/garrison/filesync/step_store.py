@@ -12,7 +12,7 @@ from garrison.core.errors import CoordinationError, KeyTaken, PeerError, StoreEr
 from garrison.core.log import ClusterAdapter, printable
 from garrison.filesync import manifest
 from garrison.filesync.content_sync import ContentSync
-from garrison.filesync.local_store import REPLACED, LocalStore, item_of
+from garrison.filesync.local_store import REPLACED, LocalStore, to_shared_item
 from garrison.filesync.manifest import DeleteFile, PublishFile, SharedItem, Step, WithdrawFile, WriteFile
 from garrison.filesync.manifest_sync import ManifestSync
 from garrison.filesync.planner import SharedPlanner
@@ -96,47 +96,47 @@ class StepStore:
         match step:
             case PublishFile():
                 content = await asyncio.to_thread(self._disk.read, path)
-                item = item_of(content)
+                item = to_shared_item(content)
                 await self._manifest.store().put(content)
                 former = await self._manifest.bucket().get(path) if revision else None
-                entry = encode_version(FileVersion(item=item, stamp=self._stamp(path, item)))
+                entry = encode_version(FileVersion(item=item, stamp=self._make_change_stamp(path, item)))
                 await self._manifest.write(path, entry, revision)
                 self._manifest.files[path] = base[path] = item
-                await self._keep(path, former)
+                await self._save_previous_version(path, former)
             case WithdrawFile():
                 former = await self._manifest.bucket().get(path)
                 await self._manifest.bucket().delete(path, revision or None)
                 self._manifest.revisions.pop(path, None)
                 self._manifest.files.pop(path, None)
                 base.pop(path, None)
-                await self._keep(path, former)
+                await self._save_previous_version(path, former)
             case WriteFile(item=item, edited=edited):
                 if content is None or hashlib.sha256(content).hexdigest() != item.digest:
                     raise PeerError("content does not have the digest of the manifest")
-                await self._set_aside(path)
+                await self._back_up_local_content(path)
                 await asyncio.to_thread(self._disk.write, path, content)
                 base[path] = item
                 self._warn_of_edit(path, edited)
             case DeleteFile(edited=edited):
-                await self._set_aside(path)
+                await self._back_up_local_content(path)
                 await asyncio.to_thread(self._disk.delete, path)
                 base.pop(path, None)
                 self._warn_of_edit(path, edited)
 
-    def _stamp(self, path: str, item: SharedItem) -> ChangeStamp:
+    def _make_change_stamp(self, path: str, item: SharedItem) -> ChangeStamp:
         """The author is empty when the file was edited on this disk."""
         digest, who = self.authors.pop(path, ("", ""))
         at = round(self._clock.now().timestamp(), 3)
         return ChangeStamp(at=at, who=who if digest == item.digest else "", node=self._node_name)
 
-    async def _keep(self, path: str, former: BucketEntry | None) -> None:
+    async def _save_previous_version(self, path: str, former: BucketEntry | None) -> None:
         """Keeps the former content as a version, unless the file is a secret."""
         if former is not None and path not in manifest.FILES:
             await self.versions.keep(path, former.value, self._manifest.files, self._manifest.store())
 
-    async def _set_aside(self, path: str) -> None:
+    async def _back_up_local_content(self, path: str) -> None:
         """Keeps a content that did not come from the cluster, because this disk may have the only copy."""
-        if await asyncio.to_thread(self._disk.set_aside, path, self._planner.base.get(path)):
+        if await asyncio.to_thread(self._disk.back_up_file, path, self._planner.base.get(path)):
             self._log.info("This node's own %s is kept in %s", printable(path), REPLACED)
 
     def _warn_of_edit(self, path: str, is_edited: bool) -> None:

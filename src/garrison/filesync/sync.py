@@ -66,7 +66,7 @@ MAX_NAMED = 3
 """Paths in one text."""
 
 
-def problem_texts(
+def format_problems(
     unwritten: Mapping[str, str], left_out: Mapping[str, str], unsent: Mapping[str, str]
 ) -> list[str]:
     """One text for each reason. All three arguments map a path to a reason.
@@ -75,30 +75,30 @@ def problem_texts(
     `unsent` are shared between nodes but cannot be sent to agents.
     """
     texts = []
-    for found, what, remedy in (
+    for reason_by_path, what, remedy in (
         (unwritten, "shared files are not up to date on this node", "make their folder writable"),
         (left_out, "files in the shared folders are not shared", "fix them or move them away"),
         (unsent, "group files are not sent to agents", "fix them or move them away"),
     ):
-        for reason, paths in _by_reason(found).items():
-            texts.append(f"{what} ({_named(paths)}; {_clause(reason)}): {remedy}")
+        for reason, paths in _group_paths_by_reason(reason_by_path).items():
+            texts.append(f"{what} ({_format_paths(paths)}; {_format_reason(reason)}): {remedy}")
     return texts
 
 
-def _by_reason(found: Mapping[str, str]) -> dict[str, list[str]]:
+def _group_paths_by_reason(found: Mapping[str, str]) -> dict[str, list[str]]:
     reasons: dict[str, list[str]] = {}
     for path, reason in sorted(found.items()):
         reasons.setdefault(reason, []).append(path)
     return reasons
 
 
-def _named(paths: Sequence[str]) -> str:
+def _format_paths(paths: Sequence[str]) -> str:
     named = ", ".join(printable(path, 80).replace(":", "_") for path in paths[:MAX_NAMED])
     more = len(paths) - MAX_NAMED
     return f"{named} and {more} more" if more > 0 else named
 
 
-def _clause(reason: str) -> str:
+def _format_reason(reason: str) -> str:
     return printable(reason, 120).replace(":", ",")
 
 
@@ -161,7 +161,7 @@ class SharedFiles:
         self.settled = asyncio.Event()
 
     def on_change(self, listener: Callable[[str], None]) -> None:
-        """Calls `listener` with the kind of a file (`manifest.kind_of`) after it changed here."""
+        """Calls `listener` with the kind of a file (`manifest.shared_file_kind`) after it changed here."""
         self._listeners.append(listener)
 
     async def run(self, stop: Stop) -> None:
@@ -184,17 +184,17 @@ class SharedFiles:
             started, self._faults.present = self._clock.now(), {}
             local = await asyncio.to_thread(self._disk.tree)
             if self.is_master():
-                local = await self.generated.fill_groups(local)
+                local = await self.generated.add_missing_agent_confs(local)
                 local = await self.generated.keep_ar_conf(local, self.response_table)
             self._settling.scan(local, self._clock.monotonic())
             if not self.manifest.is_caught_up or not self.is_connected():
                 self._faults.last |= self._faults.present
-                await self._take_groups(local, lambda group: not self._is_between_versions(group))
+                await self._update_group_versions(local, lambda group: not self._is_between_versions(group))
             elif self.is_master() or self.manifest.is_whole():
                 await self._synchronize(started, local)
             self._compared.set()
 
-    async def until_here(self, path: str, is_wanted: Callable[[str | None], bool]) -> None:
+    async def wait_for_file(self, path: str, is_wanted: Callable[[str | None], bool]) -> None:
         """Waits until this node serves a wanted digest of the file (None: no file), at most ARRIVES_WITHIN_S.
 
         A caller who changed a file through this node then reads his own change.
@@ -212,10 +212,10 @@ class SharedFiles:
     async def _synchronize(self, started: datetime, local: dict[str, SharedItem]) -> None:
         seen, table, position = dict(self.manifest.revisions), self.manifest.table, self.manifest.position
         unread = {path: item for path, item in self.planner.base.items() if self._disk.is_unread(path)}
-        steps = self._plan({**local, **unread})
-        waiting = self._waiting(steps, unread)
+        steps = self._plan_steps({**local, **unread})
+        waiting = self._find_unpublished_paths(steps, unread)
         steps = [step for step in steps if step.path not in waiting]
-        late = await self.contents.late_paths(steps, local)
+        late = await self.contents.start_transfers(steps, local)
         done = [
             step
             for step in steps
@@ -232,8 +232,8 @@ class SharedFiles:
             is_tried if is_first_version else is_rest_tried and self.manifest.has_open_version
         ):
             table = await self.manifest.end_version()
-        self._note_round(started, local, done)
-        local = _after(local, done)  # a file that was deleted just now is no part of the base
+        self._record_round(started, local, done)
+        local = _apply_steps_to_tree(local, done)  # a file that was deleted just now is no part of the base
         if self.planner.learn(local, self.manifest.files, table if is_tried else None, position) or done:
             await self._save_base()
         self._settling.wrote(local)
@@ -241,20 +241,20 @@ class SharedFiles:
         if self.planner.alarm:
             self._unfinished |= self.group_store.names()
         held = {group_of(path) for path in (undone - self._faults.last.keys()) | waiting}
-        await self._take_groups(
+        await self._update_group_versions(
             local,
             lambda group: group not in (self._unfinished if self.group_store.knows(group) else held),
         )
-        for kind in sorted({kind for step in done if (kind := manifest.kind_of(step.path))}):
+        for kind in sorted({kind for step in done if (kind := manifest.shared_file_kind(step.path))}):
             for listener in self._listeners:
                 listener(kind)
-        can_analyze = all(manifest.kind_of(path) in ("groups", "vulnerabilities") for path in late)
+        can_analyze = all(manifest.shared_file_kind(path) in ("groups", "vulnerabilities") for path in late)
         if (
             table is not None and is_rest_tried and can_analyze
         ):  # the next round takes changes that arrived since
             self.settled.set()
 
-    def _plan(self, local: dict[str, SharedItem]) -> list[Step]:
+    def _plan_steps(self, local: dict[str, SharedItem]) -> list[Step]:
         was_alarmed = bool(self.planner.alarm)
         files = self.manifest
         steps = self.planner.plan(local, files.files, files.table, files.removed, is_master=self.is_master())
@@ -262,7 +262,7 @@ class SharedFiles:
             self._log.critical("%s", self.planner.alarm)
         return steps
 
-    def _waiting(self, steps: Sequence[Step], unread: Iterable[str]) -> set[str]:
+    def _find_unpublished_paths(self, steps: Sequence[Step], unread: Iterable[str]) -> set[str]:
         """The paths of edits on this master that are not published yet.
 
         Nobody may edit the folder any more. A group with `unread` files stays as it is until they can be read.
@@ -278,7 +278,7 @@ class SharedFiles:
     def _is_between_versions(self, group: str) -> bool:
         return group in self._unfinished or self._settling.is_edited(group)
 
-    def _note_round(self, started: datetime, local: dict[str, SharedItem], done: list[Step]) -> None:
+    def _record_round(self, started: datetime, local: dict[str, SharedItem], done: list[Step]) -> None:
         now = self._clock.now()
         written = [step for step in done if isinstance(step, WriteFile)]
         updated = sum(step.path in local for step in written)
@@ -297,7 +297,9 @@ class SharedFiles:
             text = "Files to create: %d | Files to update: %d | Files to delete: %d"
             self._log.info(text, len(written) - updated, updated, deleted)
 
-    async def _take_groups(self, local: dict[str, SharedItem], is_whole: Callable[[str], bool]) -> None:
+    async def _update_group_versions(
+        self, local: dict[str, SharedItem], is_whole: Callable[[str], bool]
+    ) -> None:
         """Agents get the files of `local` from now on, for each group that is whole."""
         self.group_store.tree = local
         try:
@@ -365,7 +367,7 @@ class SharedFiles:
 
     def problems(self) -> list[str]:
         """Texts for the node's status about files that are not shared, not written or not sent to agents."""
-        return problem_texts(self._faults.last, self._disk.left_out, self.group_store.left_out())
+        return format_problems(self._faults.last, self._disk.left_out, self.group_store.left_out())
 
     # -- reading ------------------------------------------------------------------------------------------------
 
@@ -410,7 +412,7 @@ class SharedFiles:
             self._faults.note(BASE_FILE, error)
 
 
-def _after(local: dict[str, SharedItem], done: list[Step]) -> dict[str, SharedItem]:
+def _apply_steps_to_tree(local: dict[str, SharedItem], done: list[Step]) -> dict[str, SharedItem]:
     """The files on the disk after these steps."""
     after = dict(local)
     for step in done:

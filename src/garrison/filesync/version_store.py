@@ -13,11 +13,11 @@ from garrison.filesync.manifest import SharedItem, is_feed_part
 from garrison.filesync.versions import (
     BUCKET,
     FileVersion,
+    append_version,
     decode_version,
     decode_versions,
     encode_versions,
-    surplus,
-    with_former,
+    paths_to_prune,
 )
 
 log = logging.getLogger(__name__)
@@ -42,25 +42,25 @@ class VersionStore:
         try:
             bucket = await self._link.bucket(BUCKET)
             if is_feed_part(path):
-                await self._forget(bucket, {decode_version(former).item.digest}, truth, files)
+                await self._delete_unreferenced(bucket, {decode_version(former).item.digest}, truth, files)
                 return
             before = await self.read(path)
-            after = with_former(before, decode_version(former))
+            after = append_version(before, decode_version(former))
             await bucket.put(path, encode_versions(after))
-            gone = {each.item.digest for each in before} - {each.item.digest for each in after}
+            gone = {version.item.digest for version in before} - {version.item.digest for version in after}
             if gone or path not in truth:
-                await self._forget(bucket, gone, truth, files)
+                await self._delete_unreferenced(bucket, gone, truth, files)
         except (CoordinationError, PeerError) as error:
             log.warning("The former content of %s may not be kept: %s", printable(path), error)
 
-    async def _forget(
+    async def _delete_unreferenced(
         self, bucket: Bucket, gone: set[str], truth: Mapping[str, SharedItem], files: FileStore
     ) -> None:
         """Deletes contents without a reference, and the versions of files that were deleted long ago."""
         known = {entry.key: decode_versions(entry.value) for entry in await bucket.entries()}
-        for path in surplus(known, truth):
+        for path in paths_to_prune(known, truth):
             await bucket.delete(path)
-            gone |= {each.item.digest for each in known.pop(path)}
-        named = {each.item.digest for versions in known.values() for each in versions}
+            gone |= {version.item.digest for version in known.pop(path)}
+        named = {version.item.digest for versions in known.values() for version in versions}
         for digest in gone - named - {item.digest for item in truth.values()}:
             await files.delete(digest)

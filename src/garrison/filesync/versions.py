@@ -48,52 +48,54 @@ class FileVersion:
 
 def encode_version(version: FileVersion) -> bytes:
     """The manifest's entry: the members that `manifest.decode_item` reads, and the stamp."""
-    return json.dumps(_values(version), separators=(",", ":")).encode()
+    return json.dumps(_version_to_dict(version), separators=(",", ":")).encode()
 
 
 def decode_version(value: bytes) -> FileVersion:
     """The version of a manifest's entry; `PeerError` for anything else. The stamp is empty when the entry has none."""
-    return _version(decode(value, Document))
+    return _version_from_dict(decode(value, Document))
 
 
 def encode_versions(versions: Iterable[FileVersion]) -> bytes:
     """The entry in the bucket `versions`."""
-    return json.dumps([_values(each) for each in versions], separators=(",", ":")).encode()
+    return json.dumps([_version_to_dict(version) for version in versions], separators=(",", ":")).encode()
 
 
 def decode_versions(value: bytes) -> tuple[FileVersion, ...]:
     """The versions of an entry, the oldest first; `PeerError` for anything else."""
-    found = decode(value, list[Document])
-    if len(found) > 10 * MAX_KEPT:
+    documents = decode(value, list[Document])
+    if len(documents) > 10 * MAX_KEPT:
         raise PeerError("versions are not a short list")
-    return tuple(map(_version, found))
+    return tuple(map(_version_from_dict, documents))
 
 
-def _values(version: FileVersion) -> dict[str, Any]:
+def _version_to_dict(version: FileVersion) -> dict[str, Any]:
     return {**asdict(version.item), **asdict(version.stamp)}
 
 
-def _version(values: Document) -> FileVersion:
+def _version_from_dict(values: Document) -> FileVersion:
     return FileVersion(item=convert(values, SharedItem), stamp=convert(values, ChangeStamp))
 
 
-def with_former(kept: Sequence[FileVersion], former: FileVersion) -> tuple[FileVersion, ...]:
+def append_version(kept: Sequence[FileVersion], former: FileVersion) -> tuple[FileVersion, ...]:
     """The versions including `former`, without the oldest ones beyond the limits."""
-    found: list[FileVersion] = []
+    newest_first: list[FileVersion] = []
     size = 0
-    for each in reversed([*kept, former]):
-        size += each.item.size
-        if len(found) == MAX_KEPT or (found and size > MAX_KEPT_BYTES):
+    for version in reversed([*kept, former]):
+        size += version.item.size
+        if len(newest_first) == MAX_KEPT or (newest_first and size > MAX_KEPT_BYTES):
             break
-        found.append(each)
-    return tuple(reversed(found))
+        newest_first.append(version)
+    return tuple(reversed(newest_first))
 
 
-def surplus(versions: Mapping[str, Sequence[FileVersion]], present: Iterable[str]) -> list[str]:
+def paths_to_prune(versions: Mapping[str, Sequence[FileVersion]], present: Iterable[str]) -> list[str]:
     """The deleted files whose versions are deleted: the oldest ones beyond MAX_GONE."""
-    gone = sorted(set(versions) - set(present), key=lambda path: _last(versions[path]), reverse=True)
+    gone = sorted(
+        set(versions) - set(present), key=lambda path: _last_change_time(versions[path]), reverse=True
+    )
     return gone[MAX_GONE:]
 
 
-def _last(versions: Sequence[FileVersion]) -> float:
+def _last_change_time(versions: Sequence[FileVersion]) -> float:
     return versions[-1].stamp.at if versions else 0.0

@@ -72,7 +72,7 @@ _EVENT_RECORD = """left(json_merge_patch('{}', to_json({
     'location': "log.file.path"}))::VARCHAR, -1) || coalesce(',"data":' || fields, '') || '}'"""
 
 
-def _shape(types: dict[str, str]) -> dict[str, Any]:
+def _nest_types(types: dict[str, str]) -> dict[str, Any]:
     """Return the types of dotted members as nested objects."""
     shape: dict[str, Any] = {}
     for path, type in types.items():
@@ -84,44 +84,46 @@ def _shape(types: dict[str, str]) -> dict[str, Any]:
     return shape
 
 
-def _member(path: str) -> str:
+def _member_sql(path: str) -> str:
     return "j" + "".join(f"['{name}']" for name in path.split("."))
 
 
 @cache
-def parsed(kind: Kind, path: str) -> str:
+def build_parse_sql(kind: Kind, path: str) -> str:
     """Return a SELECT of the stored columns from the JSON lines in `path`. Lines without a valid time are left out."""
     source = (
         f"read_ndjson_objects('{path}', ignore_errors = true, compression = 'none', "
         f"maximum_object_size = {MAX_OBJECT_BYTES})"
     )
-    members = {name: each.member if kind == "alerts" else each.spooled for name, each in COPIED.items()}
-    types = {members[name]: each.type for name, each in COPIED.items()}
+    members = {name: column.member if kind == "alerts" else column.spooled for name, column in COPIED.items()}
+    types = {members[name]: column.type for name, column in COPIED.items()}
     if kind == "alerts":
-        shape = _shape(types | dict.fromkeys(("timestamp", "id", *_DECODED), TEXT))
+        shape = _nest_types(types | dict.fromkeys(("timestamp", "id", *_DECODED), TEXT))
         time, sequence = (
             "try_cast(j.timestamp AS TIMESTAMPTZ)",
             "try_cast(split_part(j.id, '.', 2) AS BIGINT)",
         )
-        decoded, own = {each: _member(each) for each in _DECODED}, {"record": "json::VARCHAR"}
+        decoded, own = {field: _member_sql(field) for field in _DECODED}, {"record": "json::VARCHAR"}
         more = ""
     else:
-        shape = _shape(
+        shape = _nest_types(
             types | dict.fromkeys((*_SPOOLED.values(), "d"), TEXT) | {"t": "BIGINT", "n": "BIGINT"}
         )
         time, sequence = f"make_timestamptz(least(greatest(j.t, -1), {MAX_MS + 1}) * 1000)", "j.n"
-        decoded = {each: f"d['{each.removeprefix('data.')}']" for each in _DECODED}
-        own = {name: f"coalesce({_member(each)}, '')" for name, each in _SPOOLED.items()} | {"fields": "j.d"}
-        flat = json.dumps({each.removeprefix("data."): TEXT for each in _DECODED})
+        decoded = {field: f"d['{field.removeprefix('data.')}']" for field in _DECODED}
+        own = {name: f"coalesce({_member_sql(field)}, '')" for name, field in _SPOOLED.items()} | {
+            "fields": "j.d"
+        }
+        flat = json.dumps({field.removeprefix("data."): TEXT for field in _DECODED})
         more = f", try(json_transform(j.d, '{flat}')) AS d"
-    hashes = ", ".join(decoded[each] for each in HASHES)
+    hashes = ", ".join(decoded[field] for field in HASHES)
     columns = {
         "@timestamp": "stamp",
         "event.sequence": f"greatest({sequence}, 0)",
-        **{name: _member(member) for name, member in members.items()},
-        "agent.id": f"coalesce({_member(members['agent.id'])}, '000')",
+        **{name: _member_sql(member) for name, member in members.items()},
+        "agent.id": f"coalesce({_member_sql(members['agent.id'])}, '000')",
         **{
-            name: f"coalesce({', '.join(decoded[each] for each in chosen)})"
+            name: f"coalesce({', '.join(decoded[field] for field in chosen)})"
             for name, chosen in CHOSEN.items()
         },
         "related.hash": f"regexp_extract_all(lower(nullif(concat_ws(' ', {hashes}), '')), '[0-9a-f]{{32,128}}')",
@@ -135,7 +137,7 @@ def parsed(kind: Kind, path: str) -> str:
     ) WHERE epoch_ms(stamp) BETWEEN 0 AND {MAX_MS}"""
 
 
-def computed(kind: Kind) -> str:
+def computed_columns_sql(kind: Kind) -> str:
     """Return the columns that readers add to the stored ones. They cost nothing unless a statement uses them."""
     lists = "".join(
         f'list_distinct(["{one}", "{other}"]) AS "{name}", ' for name, (one, other) in RELATED.items()

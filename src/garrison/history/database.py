@@ -28,15 +28,15 @@ _SETTINGS = {
     "enable_external_file_cache": "false",
 }
 PARQUET = "read_parquet(?, hive_partitioning = false)"
-"""Reads the files of one parameter, which `file_list` makes."""
+"""Reads the files of one parameter, which `escape_glob_paths` makes."""
 
 
-def file_list(paths: Iterable[Path]) -> list[str]:
+def escape_glob_paths(paths: Iterable[Path]) -> list[str]:
     """Return the paths for DuckDB, which reads each as a pattern."""
     return [glob.escape(str(path.resolve())) for path in paths]
 
 
-def _unnamed_file() -> IO[bytes]:
+def _open_anonymous_file() -> IO[bytes]:
     """Return a file in memory, or a temporary one if this Python lacks the call, as that of conda-forge does."""
     if hasattr(os, "memfd_create"):
         return os.fdopen(os.memfd_create("lines"), "wb")
@@ -47,11 +47,11 @@ class HistoryDatabase:
     """A locked connection: it opens no other file, loads no extension and changes no setting."""
 
     def __init__(self, logs: Path, max_memory: str = MAX_MEMORY) -> None:
-        self._lines = _unnamed_file()
+        self._lines = _open_anonymous_file()
         self.lines_path = f"/dev/fd/{self._lines.fileno()}"
         self.duck = duckdb.connect(config={**_SETTINGS, "memory_limit": max_memory})
         self.duck.execute(
-            "SET allowed_directories = ?", [[str((logs / ROOT).resolve()), *file_list([logs / ROOT])]]
+            "SET allowed_directories = ?", [[str((logs / ROOT).resolve()), *escape_glob_paths([logs / ROOT])]]
         )
         self.duck.execute(
             f"SET allowed_paths = ['{self.lines_path}']; SET enable_progress_bar = false; "

@@ -32,10 +32,10 @@ from garrison.history.segments import (
     WORDS,
     Kind,
     Segment,
-    current,
-    day_name,
+    current_segments,
     decode_segment,
-    replaced,
+    find_replaced_segments,
+    format_day,
 )
 
 ROOT = "history"
@@ -66,18 +66,18 @@ class SegmentFolder:
 
     def segments(self, since_ms: int = 0) -> list[Segment]:
         """Return the segments in any state, from the day of `since_ms` on."""
-        first, found = day_name(since_ms), []
+        first, decoded_segments = format_day(since_ms), []
         for top in (self.path, self.notes):
-            for day in _names(top):
-                for name in _names(top / day, files=True) if day >= first and day[:4].isdigit() else ():
+            for day in _list_names(top):
+                for name in _list_names(top / day, files=True) if day >= first and day[:4].isdigit() else ():
                     segment = decode_segment(name)
                     if (
                         segment
                         and segment.path == f"{day}/{name}"
                         and (top == self.path or segment.state != SEALED)
                     ):
-                        found.append(segment)
-        return list(dict.fromkeys(found))
+                        decoded_segments.append(segment)
+        return list(dict.fromkeys(decoded_segments))
 
     def deleted_until_ms(self) -> int:
         """Return the time of the newest record that the retention has deleted; 0 when none is known."""
@@ -86,7 +86,7 @@ class SegmentFolder:
         except (FileNotFoundError, ValueError):
             return 0
 
-    def note_deletion(self, last_ms: int) -> None:
+    def record_deletion(self, last_ms: int) -> None:
         """Record that the retention has deleted records until `last_ms`. Raises `OSError` or `StoreError`."""
         if last_ms > self.deleted_until_ms():
             self.notes.mkdir(FOLDER_MODE, parents=True, exist_ok=True)
@@ -102,8 +102,8 @@ class SegmentFolder:
 
     def move_notes(self) -> None:
         """Move all notes that lie among the segments to their own folder. Raises `OSError`."""
-        for day in _names(self.path):
-            for name in _names(self.path / day, files=True):
+        for day in _list_names(self.path):
+            for name in _list_names(self.path / day, files=True):
                 path = self.path / day / name
                 is_note = path.suffix in (WORDS, f".{DAMAGED}", f".{GONE}")
                 if is_note and decode_segment(f"{path.stem}.{SEALED}"):
@@ -123,7 +123,7 @@ class SegmentFolder:
                 mark.unlink()  # an empty new file, because a backup may hold a hard link to the old one
                 mark.touch()
             try:
-                mark.replace(self.make_place(marked))
+                mark.replace(self.prepare_segment_path(marked))
             except OSError as error:  # without room for the folder, `move_notes` tries again
                 if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                     raise
@@ -134,7 +134,7 @@ class SegmentFolder:
         path.parent.mkdir(FOLDER_MODE, parents=True, exist_ok=True)
         write_atomic(path, zlib.compress(b" ".join(sorted(words))), FILE_MODE)
 
-    def make_place(self, segment: Segment) -> Path:
+    def prepare_segment_path(self, segment: Segment) -> Path:
         """Return the path of a new segment, and create its folder."""
         path = (self.path if segment.state == SEALED else self.notes) / segment.path
         make_root(self.logs)
@@ -143,7 +143,7 @@ class SegmentFolder:
 
     def publish(self, written: Path, segment: Segment) -> None:
         """Give a complete file the name of its segment, durably."""
-        path = self.make_place(segment)
+        path = self.prepare_segment_path(segment)
         with written.open("rb") as file:
             os.fchmod(file.fileno(), FILE_MODE)
             os.fsync(file.fileno())
@@ -153,14 +153,14 @@ class SegmentFolder:
 
     def missing(self, offered: list[Segment]) -> list[Segment]:
         """Return the offered segments with records that this folder lacks."""
-        held = set(current(self.segments()))
-        return sorted(set(offered) - held - set(replaced(set(offered), held)))
+        held = set(current_segments(self.segments()))
+        return sorted(set(offered) - held - set(find_replaced_segments(set(offered), held)))
 
     def receive(self, segment: Segment, content: bytes) -> None:
         """Store the copy of a segment. Raises `StoreError`, also for a wrong checksum."""
         if f"{zlib.crc32(content):08x}" != segment.checksum:
             raise StoreError(segment.name, "the copy has a wrong checksum")
-        write_atomic(self.make_place(segment), content, FILE_MODE)
+        write_atomic(self.prepare_segment_path(segment), content, FILE_MODE)
 
     def remove(self, segment: Segment) -> None:
         """Delete a segment's files."""
@@ -192,17 +192,17 @@ class SegmentFolder:
         return None
 
 
-def _names(folder: Path, *, files: bool = False) -> list[str]:
+def _list_names(folder: Path, *, files: bool = False) -> list[str]:
     try:
         with os.scandir(folder) as entries:
-            return [each.name for each in entries if (each.is_file() if files else each.is_dir())]
+            return [entry.name for entry in entries if (entry.is_file() if files else entry.is_dir())]
     except (FileNotFoundError, NotADirectoryError):
         return []
 
 
 def all_folders(logs: Path) -> list[SegmentFolder]:
     """Return the folders of this node's segments, then those of copies."""
-    owners = ["", *sorted(map(unquote, _names(logs / ROOT / "copies")))]
+    owners = ["", *sorted(map(unquote, _list_names(logs / ROOT / "copies")))]
     return [SegmentFolder(logs, kind, owner) for owner in owners for kind in KINDS]
 
 

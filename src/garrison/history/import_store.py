@@ -10,39 +10,41 @@ from pathlib import Path
 
 from garrison.core.errors import StoreError
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.seal_store import seal
+from garrison.history.seal_store import seal_log_file
 from garrison.history.segments import KINDS, Segment, decode_segment
-from garrison.history.source_logs import BLOCK_BYTES, read_log
+from garrison.history.source_logs import BLOCK_BYTES, read_log_info
 
 _ALERT_FILES = ("*alerts*.json", "*alerts*.json.gz")
 
 
-def importable(path: Path) -> list[Path]:
+def find_importable_files(path: Path) -> list[Path]:
     """Return the file `path`, or the files of alerts and the segments in that folder. Raises `StoreError` for none."""
     if path.is_file():
         return [path]
     segments = [
-        each
-        for each in path.rglob("*.parquet")
-        if decode_segment(each.name) and "copies" not in each.relative_to(path).parts
+        file
+        for file in path.rglob("*.parquet")
+        if decode_segment(file.name) and "copies" not in file.relative_to(path).parts
     ]
-    found = sorted(segments) + sorted(
-        each for pattern in _ALERT_FILES for each in path.rglob(pattern) if each.is_file()
+    files = sorted(segments) + sorted(
+        file for pattern in _ALERT_FILES for file in path.rglob(pattern) if file.is_file()
     )
-    if not found:
+    if not files:
         reason = (
             "the folder has no alerts*.json files and no segments"
             if path.is_dir()
             else "no such file or folder"
         )
         raise StoreError(str(path), reason)
-    return found
+    return files
 
 
 def import_file(logs: Path, path: Path) -> Iterator[Segment]:
     """Yield the new segments of one file, which stays unchanged. Raises `StoreError` or `OSError`."""
     if (segment := decode_segment(path.name)) is not None:
-        kind = next((each for each in KINDS if each == path.resolve().parent.parent.name), None)
+        kind = next(
+            (known_kind for known_kind in KINDS if known_kind == path.resolve().parent.parent.name), None
+        )
         if kind is None:
             raise StoreError(str(path), "a segment must be in its folder alerts/DAY or events/DAY")
         folder = SegmentFolder(logs, kind)
@@ -50,12 +52,12 @@ def import_file(logs: Path, path: Path) -> Iterator[Segment]:
             folder.receive(segment, path.read_bytes())
             yield segment
         return
-    log = read_log(path)
+    log = read_log_info(path)
     head = next(log.blocks(0, BLOCK_BYTES), b"")
     if head and not any(line.startswith(b"{") and b'"timestamp"' in line for line in head.splitlines()):
         raise StoreError(str(path), "the file has no alerts as JSON lines; alerts.log cannot be imported")
     size = log.path.stat().st_size
-    yield from seal(SegmentFolder(logs, "alerts"), log)
+    yield from seal_log_file(SegmentFolder(logs, "alerts"), log)
     if not log.is_compressed and size > log.size_bytes:
         raise StoreError(
             str(path), "the last line has no end and was left out: import the file again when it is whole"

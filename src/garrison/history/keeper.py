@@ -13,13 +13,13 @@ from garrison.config.model import HistoryConfig
 from garrison.core.clock import Clock
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.log import printable
-from garrison.core.process import exit_text, spawn
+from garrison.core.process import describe_exit_code, spawn
 from garrison.core.tasks import Stop, pause
 from garrison.history.folder_store import all_folders
 from garrison.history.log_files_store import HISTORY, delete_old_log_files
-from garrison.history.segments import KINDS, current
+from garrison.history.segments import KINDS, current_segments
 from garrison.history.source_logs import BLOCK_BYTES, STREAMS
-from garrison.history.upkeep_store import own_surveys, tidy
+from garrison.history.upkeep_store import delete_obsolete_files, survey_local_folders
 
 log = logging.getLogger(__name__)
 
@@ -51,7 +51,7 @@ async def run_child(module: str, *arguments: object, request: bytes = b"") -> li
         return [*faults, f"the process failed: {error.reason}"]
     finally:
         await child.end()
-    return [*faults, f"the process failed: {exit_text(code)}"] if code else faults
+    return [*faults, f"the process failed: {describe_exit_code(code)}"] if code else faults
 
 
 class HistoryKeeper:
@@ -79,7 +79,7 @@ class HistoryKeeper:
         """Do a round at the start, when the log files have grown, and every few minutes."""
         seen, due_s = None, 0.0
         while True:
-            growth = await asyncio.to_thread(self._growth)
+            growth = await asyncio.to_thread(self._read_log_block_counts)
             if growth != seen or self._clock.monotonic() >= due_s:
                 await self.round()
                 has_backlog = self._has_work and not self.problems
@@ -88,38 +88,38 @@ class HistoryKeeper:
             if not await pause(self._clock, min(POLL_S, self._config.seal_after_s), stop):
                 return
 
-    def _growth(self) -> list[tuple[int, int]]:
+    def _read_log_block_counts(self) -> list[tuple[int, int]]:
         """Return a value that changes with each new block of the open log files."""
-        found = []
+        block_counts = []
         for stream in STREAMS.values():
             with suppress(OSError):
                 stat = (self._logs / stream.link_path).stat()
-                found.append((stat.st_ino, (stat.st_size - 1) // BLOCK_BYTES))
-        return found
+                block_counts.append((stat.st_ino, (stat.st_size - 1) // BLOCK_BYTES))
+        return block_counts
 
     async def round(self) -> None:
         """Check one segment, seal, merge and delete once."""
         now_ms, faults, losses = int(self._clock.now().timestamp() * 1000), list[str](), list[str]()
         readers: list[str] = []
         try:
-            await asyncio.to_thread(self._scrub, now_ms)
-            await asyncio.to_thread(self._survey, now_ms)
+            await asyncio.to_thread(self._verify_next_segment, now_ms)
+            await asyncio.to_thread(self._refresh_state, now_ms)
             if self._has_work:
                 faults += await run_child("sealer", self._logs, now_ms, self._config.seal_after_s)
-            await asyncio.to_thread(tidy, self._logs, self._config, now_ms)
-            unreadable, losses = await asyncio.to_thread(self._survey, now_ms)
+            await asyncio.to_thread(delete_obsolete_files, self._logs, self._config, now_ms)
+            unreadable, losses = await asyncio.to_thread(self._refresh_state, now_ms)
             faults += unreadable
             readers = await asyncio.to_thread(self._delete_old_log_files, now_ms)
         except (OSError, StoreError) as error:
             faults.append(str(error))
         problems = [
             *(
-                f"the history is not up to date: check the disk, or move a damaged file away ({each})"
-                for each in faults[:1]
+                f"the history is not up to date: check the disk, or move a damaged file away ({error_message})"
+                for error_message in faults[:1]
             ),
             *(
-                f"a file of the history is damaged: restore it from a copy, or delete {each}"
-                for each in losses[:1]
+                f"a file of the history is damaged: restore it from a copy, or delete {lost_path}"
+                for lost_path in losses[:1]
             ),
             *(
                 f"old log files are not deleted yet, because {reader} has not read them: see logs/ossec.log"
@@ -134,25 +134,29 @@ class HistoryKeeper:
     def _delete_old_log_files(self, now_ms: int) -> list[str]:
         return delete_old_log_files(self._logs, self._config, self._undelivered(), now_ms)
 
-    def _scrub(self, now_ms: int) -> None:
+    def _verify_next_segment(self, now_ms: int) -> None:
         """Verify one segment after the other, because a changed byte can give wrong values without an error."""
         segments = [
-            (folder, each) for folder in all_folders(self._logs) for each in current(folder.segments())
+            (folder, stored_segment)
+            for folder in all_folders(self._logs)
+            for stored_segment in current_segments(folder.segments())
         ]
         if segments:
             folder, segment = segments[int(now_ms / 1000 / SURVEY_S) % len(segments)]
             if not folder.verify(segment):
                 log.warning("%s has a wrong checksum and is no longer read.", folder.path / segment.path)
 
-    def _survey(self, now_ms: int) -> tuple[list[str], list[str]]:
+    def _refresh_state(self, now_ms: int) -> tuple[list[str], list[str]]:
         """Update the state; return the unreadable log files and the paths of lost segments."""
-        surveys = own_surveys(self._logs, now_ms)
+        surveys = survey_local_folders(self._logs, now_ms)
         self.since = {survey.folder.kind: survey.since_ms() / 1000 for survey in surveys}
         self.deleted_until = {
             survey.folder.kind: math.ceil(survey.folder.deleted_until_ms() / 1000) for survey in surveys
         }
         self._has_work = any(survey.due(self._config.seal_after_s) or survey.merges() for survey in surveys)
         losses = [
-            f"logs/history/{survey.folder.kind}/{each.path}" for survey in surveys for each in survey.lost()
+            f"logs/history/{survey.folder.kind}/{segment.path}"
+            for survey in surveys
+            for segment in survey.lost()
         ]
         return [fault for survey in surveys for fault in survey.faults], losses

@@ -33,7 +33,7 @@ from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.core.files import write_atomic
 from garrison.history.folder_store import SegmentFolder, make_root
 from garrison.history.retention import horizon_ms
-from garrison.history.segments import DAY_MS, by_source, current
+from garrison.history.segments import DAY_MS, current_segments, group_by_source
 from garrison.history.upkeep_store import FolderSurvey
 
 log = logging.getLogger(__name__)
@@ -65,17 +65,19 @@ def delete_old_log_files(
     `undelivered` maps the plain path of an alert file to an output that has not delivered all of it.
     """
     readers: set[str] = set()
-    alerts = _files_of(logs, ALERTS_JSON, ALERTS_TEXT, FIREWALL_TEXT)
-    archives = _files_of(logs, ARCHIVES_JSON, ARCHIVES_TEXT)
-    kept_until = _kept_until(logs, [*alerts, *archives], now_ms)
+    alerts = _list_stream_files(logs, ALERTS_JSON, ALERTS_TEXT, FIREWALL_TEXT)
+    archives = _list_stream_files(logs, ARCHIVES_JSON, ARCHIVES_TEXT)
+    kept_until = _load_first_run_day(logs, [*alerts, *archives], now_ms)
     for option, limits, files in (
         ("alert_files", config.alert_files, alerts),
         ("archive_files", config.archive_files, archives),
     ):
-        due = _expired(files, limits or RetentionConfig(max_age_s=config.alerts.max_age_s), now_ms)
+        due = _find_expired_files(files, limits or RetentionConfig(max_age_s=config.alerts.max_age_s), now_ms)
         if limits is None:
             due = [file for file in due if file.day > kept_until]
-        waiting = _waiting(logs, [file for file in due if file.stream == ALERTS_JSON], undelivered, now_ms)
+        waiting = _find_undelivered_files(
+            logs, [file for file in due if file.stream == ALERTS_JSON], undelivered, now_ms
+        )
         readers.update(waiting.values())
         waiting_days = {file.day for file in waiting}
         deleted = [file for file in due if file.day not in waiting_days and not _is_open(logs, file)]
@@ -93,7 +95,7 @@ def delete_old_log_files(
     return sorted(readers)
 
 
-def _kept_until(logs: Path, files: Sequence[_DailyFile], now_ms: int) -> date:
+def _load_first_run_day(logs: Path, files: Sequence[_DailyFile], now_ms: int) -> date:
     """Return the day of the first call, which is stored. A later day of a file counts, because the clock may be wrong."""
     path = make_root(logs) / KEPT_UNTIL
     with suppress(FileNotFoundError, ValueError):
@@ -106,11 +108,11 @@ def _kept_until(logs: Path, files: Sequence[_DailyFile], now_ms: int) -> date:
     return day
 
 
-def _files_of(logs: Path, *streams: OutputStream) -> list[_DailyFile]:
-    return [file for stream in streams for file in _daily_files(logs, stream)]
+def _list_stream_files(logs: Path, *streams: OutputStream) -> list[_DailyFile]:
+    return [file for stream in streams for file in _find_daily_files(logs, stream)]
 
 
-def _daily_files(logs: Path, stream: OutputStream) -> Iterator[_DailyFile]:
+def _find_daily_files(logs: Path, stream: OutputStream) -> Iterator[_DailyFile]:
     for (year, month), names in names_by_month(logs / stream.folder).items():
         for name in names:
             if (decoded := decode_name(stream, name)) is not None:
@@ -121,7 +123,9 @@ def _daily_files(logs: Path, stream: OutputStream) -> Iterator[_DailyFile]:
                         yield _DailyFile(path, stream, day, decoded, path.stat().st_size)
 
 
-def _expired(files: Sequence[_DailyFile], limits: RetentionConfig, now_ms: int) -> list[_DailyFile]:
+def _find_expired_files(
+    files: Sequence[_DailyFile], limits: RetentionConfig, now_ms: int
+) -> list[_DailyFile]:
     """Return the files of the days that are too old, or older than the newest `max_bytes`."""
     yesterday = datetime.fromtimestamp(now_ms / 1000).date() - timedelta(days=1)
     horizon = horizon_ms({file.end_ms for file in files}, now_ms, limits.max_age_s)
@@ -139,14 +143,17 @@ def _expired(files: Sequence[_DailyFile], limits: RetentionConfig, now_ms: int) 
     ]
 
 
-def _waiting(
+def _find_undelivered_files(
     logs: Path, files: Sequence[_DailyFile], undelivered: Mapping[Path, str], now_ms: int
 ) -> dict[_DailyFile, str]:
     """Return the alert files that a reader still needs, each with that reader."""
     if not files:
         return {}
     survey = FolderSurvey(SegmentFolder(logs, "alerts"), now_ms)
-    sources, segments = {file.path: file for file in survey.files}, by_source(current(survey.segments))
+    sources, segments = (
+        {file.path: file for file in survey.files},
+        group_by_source(current_segments(survey.segments)),
+    )
     waiting = {}
     for file in files:
         if file.name.is_sum:
@@ -154,7 +161,7 @@ def _waiting(
         source = sources.get(file.path)
         if output := undelivered.get(file.path.with_name(file.path.name.removesuffix(COMPRESSED))):
             waiting[file] = f"the output '{output}'"
-        elif source is None or survey.open_ranges(source):
+        elif source is None or survey.unsealed_ranges(source):
             waiting[file] = HISTORY
         elif not all(map(survey.folder.verify, segments.get(source.source, []))):
             waiting[file] = HISTORY  # the sealer makes the damaged segment again from this file

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from garrison.core.errors import StoreError
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.segments import DAY_MS, Segment, by_source, current, lost
-from garrison.history.source_logs import SourceLogFile, log_paths, read_log
+from garrison.history.segments import DAY_MS, Segment, current_segments, find_lost_segments, group_by_source
+from garrison.history.source_logs import SourceLogFile, list_log_paths, read_log_info
 
 SLACK_MS = 300_000
 """The delay between an event and its line in a log file."""
@@ -31,12 +31,15 @@ class HistoryPart(NamedTuple):
 
 def sealed_part(segments: Iterable[Segment]) -> HistoryPart:
     """Return one part for one or more segments."""
-    found = tuple(segments)
-    first_ms, last_ms = min(each.first_ms for each in found), max(each.last_ms for each in found)
-    return HistoryPart(first_ms, last_ms, found, begin=found[0].begin)
+    part_segments = tuple(segments)
+    first_ms, last_ms = (
+        min(segment.first_ms for segment in part_segments),
+        max(segment.last_ms for segment in part_segments),
+    )
+    return HistoryPart(first_ms, last_ms, part_segments, begin=part_segments[0].begin)
 
 
-def batched(parts: Iterable[HistoryPart]) -> Iterator[HistoryPart]:
+def join_adjacent_parts(parts: Iterable[HistoryPart]) -> Iterator[HistoryPart]:
     """Yield the parts in their order, with neighboring segments joined."""
     for is_sealed, run in groupby(parts, lambda part: part.log is None):
         if is_sealed:
@@ -51,33 +54,37 @@ def batched(parts: Iterable[HistoryPart]) -> Iterator[HistoryPart]:
 def find_parts(folder: SegmentFolder, since_ms: int, until_ms: int) -> tuple[list[HistoryPart], list[str]]:
     """Return the parts of a period, the oldest first, and the files of that period that cannot be read."""
     segments = folder.segments(since_ms - 2 * DAY_MS)
-    of_source, faults, readable = by_source(segments), [], set()
+    of_source, faults, readable = group_by_source(segments), [], set()
 
     def touches(first_ms: int, last_ms: int, slack_ms: int = 0) -> bool:
         return first_ms - slack_ms < until_ms and last_ms + slack_ms >= since_ms
 
-    parts = [sealed_part([each]) for each in current(segments) if touches(each.first_ms, each.last_ms)]
-    for day_ms, path in () if folder.owner else log_paths(folder.logs, folder.kind):
+    parts = [
+        sealed_part([segment])
+        for segment in current_segments(segments)
+        if touches(segment.first_ms, segment.last_ms)
+    ]
+    for day_ms, path in () if folder.owner else list_log_paths(folder.logs, folder.kind):
         if touches(day_ms, day_ms + LONGEST_DAY_MS, SLACK_MS):
             try:
-                log = read_log(path)
-                blocks = _open_parts(log, of_source.get(log.source, []), day_ms)
-                parts += [each for each in blocks if touches(each.first_ms, each.last_ms, SLACK_MS)]
+                log = read_log_info(path)
+                blocks = _find_unsealed_parts(log, of_source.get(log.source, []), day_ms)
+                parts += [block for block in blocks if touches(block.first_ms, block.last_ms, SLACK_MS)]
                 readable.add(log.source)
             except StoreError as error:
                 faults.append(str(error))
     faults += [
-        f"{each.path}: the file is damaged, and its {each.records} records are missing"
-        for each in lost(segments)
-        if each.source not in readable and touches(each.first_ms, each.last_ms)
+        f"{lost_segment.path}: the file is damaged, and its {lost_segment.records} records are missing"
+        for lost_segment in find_lost_segments(segments)
+        if lost_segment.source not in readable and touches(lost_segment.first_ms, lost_segment.last_ms)
     ]
     return sorted(parts, key=lambda part: (part.first_ms, part.begin)), faults
 
 
-def _open_parts(log: SourceLogFile, segments: list[Segment], day_ms: int) -> Iterator[HistoryPart]:
-    for begin, end in log.open_ranges(segments):
+def _find_unsealed_parts(log: SourceLogFile, segments: list[Segment], day_ms: int) -> Iterator[HistoryPart]:
+    for begin, end in log.unsealed_ranges(segments):
         marks = [(begin, None), (end, None)] if log.is_compressed else log.marks(begin, end)
         for (left, first), (right, last) in pairwise(marks):
-            before = max((each.last_ms for each in segments if each.end == left), default=day_ms)
+            before = max((segment.last_ms for segment in segments if segment.end == left), default=day_ms)
             times = first or before, last or day_ms + LONGEST_DAY_MS
             yield HistoryPart(min(times), max(times), (), log, left, right)

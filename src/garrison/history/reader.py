@@ -19,12 +19,12 @@ import duckdb
 
 from garrison.analysis.event import Arrival
 from garrison.core.errors import StoreError
-from garrison.history.columns import computed, parsed
-from garrison.history.database import PARQUET, HistoryDatabase, file_list
+from garrison.history.columns import build_parse_sql, computed_columns_sql
+from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.folder_store import SegmentFolder, locked
-from garrison.history.parts import HistoryPart, batched, find_parts, sealed_part
+from garrison.history.parts import HistoryPart, find_parts, join_adjacent_parts, sealed_part
 from garrison.history.segments import MAX_MS, Kind, Segment
-from garrison.history.source_logs import log_paths
+from garrison.history.source_logs import list_log_paths
 from garrison.history.text import from_engine_text
 
 Row = tuple[Any, ...]
@@ -52,7 +52,9 @@ class HistoryReader:
         with ExitStack() as stack:
             stack.enter_context(locked(self.folder.logs, fcntl.LOCK_SH))
             for _, path in (
-                log_paths(self.folder.logs, "events")[-MAX_LOCKED:] if self.folder.kind == "events" else ()
+                list_log_paths(self.folder.logs, "events")[-MAX_LOCKED:]
+                if self.folder.kind == "events"
+                else ()
             ):
                 with suppress(OSError):  # `find_parts` reports a file that is needed and cannot be read
                     stack.enter_context(locked(path, fcntl.LOCK_SH))
@@ -67,7 +69,7 @@ class HistoryReader:
 
     def query(self, sql: str, values: Sequence[Any] = ()) -> Iterator[Row]:
         """Yield the rows of a SELECT over the table `records`, for one part after the other, the oldest first."""
-        for batch in batched(self.parts):
+        for batch in join_adjacent_parts(self.parts):
             for part in self.loaded(batch):
                 yield from self.rows(part, sql, values)
 
@@ -90,9 +92,9 @@ class HistoryReader:
     def stream(self, parts: Sequence[HistoryPart], sql: str, values: Sequence[Any]) -> Iterator[list[Row]]:
         """Yield a large result in batches, with an empty one before each block or segment. No other statement may
         run meanwhile."""
-        for each in parts:
-            if all(map(self._is_intact, each.segments)):
-                for part in self.loaded(each):
+        for unloaded_part in parts:
+            if all(map(self._is_intact, unloaded_part.segments)):
+                for part in self.loaded(unloaded_part):
                     yield []
                     if part.log or part.segments:
                         result = self._execute(part, sql, values)
@@ -105,7 +107,9 @@ class HistoryReader:
             yield part
             return
         engine = self.engine
-        create = f"CREATE OR REPLACE TEMP TABLE block AS {parsed(self.folder.kind, engine.lines_path)}"
+        create = (
+            f"CREATE OR REPLACE TEMP TABLE block AS {build_parse_sql(self.folder.kind, engine.lines_path)}"
+        )
         try:
             for block in map(self.narrow, part.log.blocks(part.begin, part.end)):
                 if not block:
@@ -117,7 +121,7 @@ class HistoryReader:
                 self.damaged += engine.add(block) - engine.duck.execute(create).fetchall()[0][0]
                 yield part
         except StoreError as error:
-            self._note(str(error))
+            self._record_error(str(error))
 
     def rows(self, part: HistoryPart, sql: str, values: Sequence[Any] = ()) -> list[Row]:
         """Return the rows of a SELECT over one loaded part. Damaged segments are left out and named in `faults`."""
@@ -126,15 +130,19 @@ class HistoryReader:
         except duckdb.InterruptException:
             raise
         except (duckdb.Error, UnicodeDecodeError):
-            intact = [each for each in part.segments if self._is_intact(each)]
+            intact = [segment for segment in part.segments if self._is_intact(segment)]
             if len(intact) == len(part.segments):
                 raise
         return self.rows(sealed_part(intact), sql, values) if intact else []
 
     def _execute(self, part: HistoryPart, sql: str, values: Sequence[Any]) -> duckdb.DuckDBPyConnection:
-        records = f"SELECT *, {computed(self.folder.kind)} FROM {PARQUET if part.segments else 'block'}"
+        records = (
+            f"SELECT *, {computed_columns_sql(self.folder.kind)} FROM {PARQUET if part.segments else 'block'}"
+        )
         own: list[Any] = (
-            [file_list(self.folder.path / each.path for each in part.segments)] if part.segments else []
+            [escape_glob_paths(self.folder.path / segment.path for segment in part.segments)]
+            if part.segments
+            else []
         )
         if part.log or part.first_ms < self._since_ms or part.last_ms >= self._until_ms:
             records += (
@@ -149,12 +157,12 @@ class HistoryReader:
         try:
             if self.folder.verify(segment):
                 return True
-            self._note(f"{segment.path}: the file is damaged or was just deleted")
+            self._record_error(f"{segment.path}: the file is damaged or was just deleted")
         except OSError as error:
-            self._note(f"{segment.path}: {error.strerror}")
+            self._record_error(f"{segment.path}: {error.strerror}")
         return False
 
-    def _note(self, fault: str) -> None:
+    def _record_error(self, fault: str) -> None:
         if fault not in self.faults:
             self.faults.append(fault)
 

@@ -41,30 +41,36 @@ def horizon_ms(times_ms: Iterable[int], now_ms: int, max_age_s: int) -> int:
     return horizon
 
 
-def expired(
+def find_expired_files(
     files: Sequence[StoredFile], config: HistoryConfig, now_ms: int, disk_bytes: int
 ) -> dict[StoredFile, str]:
     """Return the files to delete, each with the option that demands it."""
-    found: dict[StoredFile, str] = {}
+    reason_by_file: dict[StoredFile, str] = {}
     for kind in KINDS:
-        own, limits = [each for each in files if each.kind == kind], limits_of(config, kind)
-        horizon = horizon_ms((each.last_ms for each in own), now_ms, limits.max_age_s)
+        own, limits = [file for file in files if file.kind == kind], limits_of(config, kind)
+        horizon = horizon_ms((file.last_ms for file in own), now_ms, limits.max_age_s)
         if limits.max_bytes:
-            found |= dict.fromkeys(_beyond(own, limits.max_bytes), f"<{kind}><max_size>")
-        found |= {each: f"<{kind}><max_age>" for each in own if each.last_ms < horizon}
+            reason_by_file |= dict.fromkeys(
+                _files_over_size_limit(own, limits.max_bytes), f"<{kind}><max_size>"
+            )
+        reason_by_file |= {file: f"<{kind}><max_age>" for file in own if file.last_ms < horizon}
     # Each kind may use half of the room, and all that the other leaves. Else a flood of events would delete all alerts.
-    left, room = [each for each in files if each not in found], disk_bytes * config.max_disk_percent // 100
+    left, room = (
+        [file for file in files if file not in reason_by_file],
+        disk_bytes * config.max_disk_percent // 100,
+    )
     for kind in KINDS:
-        own_room = max(room // 2, room - sum(each.size_bytes for each in left if each.kind != kind))
-        found |= dict.fromkeys(
-            _beyond((each for each in left if each.kind == kind), own_room), "<max_disk_percent>"
+        own_room = max(room // 2, room - sum(file.size_bytes for file in left if file.kind != kind))
+        reason_by_file |= dict.fromkeys(
+            _files_over_size_limit((file for file in left if file.kind == kind), own_room),
+            "<max_disk_percent>",
         )
-    return found
+    return reason_by_file
 
 
-def _beyond(files: Iterable[StoredFile], max_bytes: int) -> Iterator[StoredFile]:
+def _files_over_size_limit(files: Iterable[StoredFile], max_bytes: int) -> Iterator[StoredFile]:
     """Yield the files that are older than the newest `max_bytes`."""
-    for each in sorted(files, reverse=True):
-        max_bytes -= each.size_bytes
+    for file in sorted(files, reverse=True):
+        max_bytes -= file.size_bytes
         if max_bytes < 0:
-            yield each
+            yield file

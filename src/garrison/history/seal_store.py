@@ -16,8 +16,8 @@ from typing import Any
 import duckdb
 
 from garrison.core.errors import StoreError
-from garrison.history.columns import parsed
-from garrison.history.database import PARQUET, HistoryDatabase, file_list
+from garrison.history.columns import build_parse_sql
+from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.folder_store import SegmentFolder, checksum_of, locked, make_root
 from garrison.history.segments import (
     GONE,
@@ -25,11 +25,11 @@ from garrison.history.segments import (
     NO_END,
     Kind,
     Segment,
-    by_source,
-    current,
+    current_segments,
+    group_by_source,
 )
 from garrison.history.source_logs import BLOCK_BYTES, SourceLogFile
-from garrison.history.text import address_words, words_of
+from garrison.history.text import extract_address_words, extract_words
 
 MAX_MEMORY = "512MB"
 """Memory of the database, which must sort a whole segment."""
@@ -47,7 +47,7 @@ Events keep their order for rehearsals."""
 
 
 @contextmanager
-def _writing(logs: Path) -> Iterator[HistoryDatabase]:
+def _open_for_writing(logs: Path) -> Iterator[HistoryDatabase]:
     """Wait for other writers, and return an engine. Errors become `StoreError`, except a lack of memory."""
     try:
         root = make_root(logs)
@@ -62,32 +62,38 @@ def _writing(logs: Path) -> Iterator[HistoryDatabase]:
         raise StoreError("logs/history", str(error).partition("\n")[0]) from error
 
 
-def seal(folder: SegmentFolder, log: SourceLogFile, max_bytes: int = MAX_SEGMENT_BYTES) -> Iterator[Segment]:
+def seal_log_file(
+    folder: SegmentFolder, log: SourceLogFile, max_bytes: int = MAX_SEGMENT_BYTES
+) -> Iterator[Segment]:
     """Seal all open ranges of a log file, and yield the new segments.
 
     Raises `StoreError`. The readable beginning of a damaged log file is sealed before that.
     """
     log.sync()
     try:
-        with _writing(folder.logs) as engine:
-            for begin, end in log.open_ranges(by_source(folder.segments()).get(log.source, [])):
-                for size, lines, words in _filled(engine, folder.kind, log.blocks(begin, end), max_bytes):
+        with _open_for_writing(folder.logs) as engine:
+            for begin, end in log.unsealed_ranges(group_by_source(folder.segments()).get(log.source, [])):
+                for size, lines, words in _load_segment_lines(
+                    engine, folder.kind, log.blocks(begin, end), max_bytes
+                ):
                     draft = Segment(log.changed_ms, log.changed_ms, 0, lines, log.source, begin, begin + size)
-                    yield _write(engine, folder, draft, words, parsed(folder.kind, engine.lines_path))
+                    yield _write_segment(
+                        engine, folder, draft, words, build_parse_sql(folder.kind, engine.lines_path)
+                    )
                     begin += size
                 if (
                     end == NO_END and begin % 2**32 != log.size_bytes
                 ):  # joined gzip files do not tell their length
-                    folder.make_place(
+                    folder.prepare_segment_path(
                         Segment(log.changed_ms, log.changed_ms, 0, 0, log.source, begin, end, state=GONE)
                     ).touch()
     except MemoryError:
         if max_bytes <= BLOCK_BYTES:
             raise
-        yield from seal(folder, log, max_bytes // 4)
+        yield from seal_log_file(folder, log, max_bytes // 4)
 
 
-def _filled(
+def _load_segment_lines(
     engine: HistoryDatabase, kind: Kind, blocks: Iterator[bytes], max_bytes: int
 ) -> Iterator[tuple[int, int, set[bytes]]]:
     """Fill the engine with the lines of one segment after the other; yield their bytes, their number and their words."""
@@ -98,7 +104,9 @@ def _filled(
             for block in blocks:
                 size, lines = size + len(block), lines + engine.add(block)
                 if len(words) <= MAX_WORDS:
-                    words.update(words_of(block), address_words(block) if kind == "events" else ())
+                    words.update(
+                        extract_words(block), extract_address_words(block) if kind == "events" else ()
+                    )
                 if size + BLOCK_BYTES > max_bytes:
                     break
         except StoreError as error:
@@ -111,28 +119,34 @@ def _filled(
             return
 
 
-def merge(folder: SegmentFolder, run: Sequence[Segment]) -> None:
+def merge_segments(folder: SegmentFolder, run: Sequence[Segment]) -> None:
     """Replace neighboring segments by one, unless one of them is damaged or gone. Raises `StoreError`."""
-    with _writing(folder.logs) as engine:
-        if not set(run) <= set(current(folder.segments())) or not all(map(folder.verify, run)):
+    with _open_for_writing(folder.logs) as engine:
+        if not set(run) <= set(current_segments(folder.segments())) or not all(map(folder.verify, run)):
             return
-        lists = [folder.words(each) for each in run]
-        words = None if None in lists else {word for each in lists if each for word in each.split()}
-        draft = run[0]._replace(end=run[-1].end, damaged=sum(each.records + each.damaged for each in run))
-        _write(
+        lists = [folder.words(segment) for segment in run]
+        words = (
+            None
+            if None in lists
+            else {word for word_list in lists if word_list for word in word_list.split()}
+        )
+        draft = run[0]._replace(
+            end=run[-1].end, damaged=sum(segment.records + segment.damaged for segment in run)
+        )
+        _write_segment(
             engine,
             folder,
             draft,
             words,
             f"FROM {PARQUET}",
-            file_list(folder.path / each.path for each in run),
+            escape_glob_paths(folder.path / segment.path for segment in run),
         )
         with locked(folder.logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
-            for each in run if has_no_reader else ():
-                folder.remove(each)
+            for segment in run if has_no_reader else ():
+                folder.remove(segment)
 
 
-def _write(
+def _write_segment(
     engine: HistoryDatabase,
     folder: SegmentFolder,
     draft: Segment,
@@ -148,7 +162,7 @@ def _write(
     )
     [(records, first_ms, last_ms)] = engine.duck.execute(
         f'SELECT count(*), epoch_ms(min("@timestamp")), epoch_ms(max("@timestamp")) FROM {PARQUET}',
-        [file_list([path])],
+        [escape_glob_paths([path])],
     ).fetchall()
     segment = draft._replace(
         records=records, damaged=max(0, draft.damaged - records), checksum=checksum_of(path)

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from garrison.core.errors import StoreError
 from garrison.core.process import begin_child
-from garrison.history.seal_store import merge, seal
-from garrison.history.upkeep_store import own_surveys
+from garrison.history.seal_store import merge_segments, seal_log_file
+from garrison.history.upkeep_store import survey_local_folders
 
 MAX_ROUND_S = 60.0
 """No further file is begun after this time."""
@@ -24,21 +24,22 @@ def seal_due(logs: Path, now_ms: int, seal_after_s: int) -> Iterator[str]:
     """Do the work that is due, and yield its faults. A fault in one file does not stop the others."""
     deadline = time.monotonic() + MAX_ROUND_S
     due = [
-        [(survey.folder, file) for file in survey.due(seal_after_s)] for survey in own_surveys(logs, now_ms)
+        [(survey.folder, file) for file in survey.due(seal_after_s)]
+        for survey in survey_local_folders(logs, now_ms)
     ]
     for folder, file in filter(None, chain.from_iterable(zip_longest(*reversed(due)))):
         try:
-            for _ in seal(folder, file):
+            for _ in seal_log_file(folder, file):
                 if time.monotonic() > deadline and not file.is_compressed:  # gzip cannot go on in the middle
                     return
         except (StoreError, MemoryError) as error:
             yield str(error)
         if time.monotonic() > deadline:
             return
-    for survey in own_surveys(logs, now_ms):
+    for survey in survey_local_folders(logs, now_ms):
         for run in survey.merges():
             try:
-                merge(survey.folder, run)
+                merge_segments(survey.folder, run)
             except (StoreError, MemoryError) as error:
                 yield str(error)
             if time.monotonic() > deadline:

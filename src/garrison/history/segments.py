@@ -18,7 +18,8 @@ Kind = Literal["alerts", "events"]
 KINDS: tuple[Kind, ...] = ("alerts", "events")
 SEALED, DAMAGED, GONE = "parquet", "damaged", "gone"
 WORDS = ".words"
-"""The suffix of the file with a segment's words (`text.words_of`), compressed with zlib. A segment works without it."""
+"""The suffix of the file with a segment's words (`text.extract_words`), compressed with zlib. A segment works without
+it."""
 
 DAY_MS = 86_400_000
 MAX_MS = 9_999_999_999_999
@@ -64,82 +65,90 @@ class Segment(NamedTuple):
     @property
     def path(self) -> str:
         """The path below the folder of its kind."""
-        return f"{day_name(self.last_ms)}/{self.name}"
+        return f"{format_day(self.last_ms)}/{self.name}"
 
 
-def day_name(at_ms: int) -> str:
+def format_day(at_ms: int) -> str:
     """Return the day in UTC: `2026-11-25`."""
     return (date(1970, 1, 1) + timedelta(min(max(at_ms, 0), MAX_MS) // DAY_MS)).isoformat()
 
 
 def decode_segment(name: str) -> Segment | None:
     """Return the segment of a file name; None for any other name."""
-    found = _NAME.fullmatch(name)
-    if found is None:
+    match = _NAME.fullmatch(name)
+    if match is None:
         return None
-    first, last, records, damaged, source, begin, end, checksum, state = found.groups()
+    first, last, records, damaged, source, begin, end, checksum, state = match.groups()
     return Segment(
         int(first), int(last), int(records), int(damaged), source, int(begin), int(end), checksum, state
     )
 
 
-def current(segments: Iterable[Segment]) -> list[Segment]:
+def current_segments(segments: Iterable[Segment]) -> list[Segment]:
     """Return the sealed segments that count, by log file and position. They never overlap.
 
     A merged segment replaces its parts from the moment at which it has its name.
     """
-    found: list[Segment] = []
-    sealed = (each for each in segments if each.state == SEALED)
-    for each in sorted(sealed, key=lambda each: (each.source, each.begin, -each.end, each.checksum)):
-        if not found or found[-1].source != each.source or found[-1].end <= each.begin:
-            found.append(each)
-    return found
+    selected: list[Segment] = []
+    sealed = (segment for segment in segments if segment.state == SEALED)
+    for segment in sorted(
+        sealed, key=lambda segment: (segment.source, segment.begin, -segment.end, segment.checksum)
+    ):
+        if not selected or selected[-1].source != segment.source or selected[-1].end <= segment.begin:
+            selected.append(segment)
+    return selected
 
 
-def by_source(segments: Iterable[Segment]) -> dict[str, list[Segment]]:
+def group_by_source(segments: Iterable[Segment]) -> dict[str, list[Segment]]:
     """Return the segments of each log file."""
-    found: dict[str, list[Segment]] = {}
-    for each in segments:
-        found.setdefault(each.source, []).append(each)
-    return found
+    groups: dict[str, list[Segment]] = {}
+    for segment in segments:
+        groups.setdefault(segment.source, []).append(segment)
+    return groups
 
 
-def gaps(segments: Sequence[Segment], begin: int, end: int) -> list[tuple[int, int]]:
+def find_gaps(segments: Sequence[Segment], begin: int, end: int) -> list[tuple[int, int]]:
     """Return the byte ranges from `begin` to `end` that are neither sealed nor deleted. `segments` have one log file."""
-    found = []
-    covering = current(segments) + [each for each in segments if each.state == GONE]
-    for left, right in [*sorted((each.begin, each.end) for each in covering), (end, end)]:
+    ranges = []
+    covering = current_segments(segments) + [segment for segment in segments if segment.state == GONE]
+    for left, right in [*sorted((segment.begin, segment.end) for segment in covering), (end, end)]:
         if begin < min(left, end):
-            found.append((begin, min(left, end)))
+            ranges.append((begin, min(left, end)))
         begin = max(begin, right)
-    return found
+    return ranges
 
 
-def replaced(held: set[Segment], others: set[Segment]) -> list[Segment]:
+def find_replaced_segments(held: set[Segment], others: set[Segment]) -> list[Segment]:
     """Return the segments of `held` that are not among `others`, although those have all their records."""
-    of_source = by_source(others)
-    return [each for each in held - others if not gaps(of_source.get(each.source, []), each.begin, each.end)]
-
-
-def lost(segments: Sequence[Segment]) -> list[Segment]:
-    """Return the damaged segments that were not made again."""
+    of_source = group_by_source(others)
     return [
-        each
-        for each in segments
-        if each.state == DAMAGED
-        and gaps([other for other in segments if other.source == each.source], each.begin, each.end)
+        segment
+        for segment in held - others
+        if not find_gaps(of_source.get(segment.source, []), segment.begin, segment.end)
     ]
 
 
-def merges(segments: Iterable[Segment], now_ms: int, max_bytes: int) -> Iterator[list[Segment]]:
+def find_lost_segments(segments: Sequence[Segment]) -> list[Segment]:
+    """Return the damaged segments that were not made again."""
+    return [
+        segment
+        for segment in segments
+        if segment.state == DAMAGED
+        and find_gaps(
+            [other for other in segments if other.source == segment.source], segment.begin, segment.end
+        )
+    ]
+
+
+def plan_merges(segments: Iterable[Segment], now_ms: int, max_bytes: int) -> Iterator[list[Segment]]:
     """Yield the runs of neighbors that should become one segment: full runs, long runs, and those of past days."""
-    for neighbors in by_source(current(segments)).values():
+    for neighbors in group_by_source(current_segments(segments)).values():
         runs: list[list[Segment]] = []
-        for each in neighbors:
-            if runs and runs[-1][-1].end == each.begin and each.end - runs[-1][0].begin <= max_bytes:
-                runs[-1].append(each)
+        for segment in neighbors:
+            if runs and runs[-1][-1].end == segment.begin and segment.end - runs[-1][0].begin <= max_bytes:
+                runs[-1].append(segment)
             else:
-                runs.append([each])
+                runs.append([segment])
         for run in runs:
             is_over = run is not runs[-1] or run[-1].last_ms // DAY_MS != now_ms // DAY_MS
             if len(run) >= (2 if is_over else MAX_SMALL):

@@ -20,7 +20,7 @@ from pathlib import Path
 from garrison.alerts.closing_store import names_by_month
 from garrison.alerts.rotation import ALERTS_JSON, COMPRESSED, EVENT_SPOOL, DayFile, decode_name
 from garrison.core.errors import StoreError
-from garrison.history.segments import MAX_MS, NO_END, Kind, Segment, gaps
+from garrison.history.segments import MAX_MS, NO_END, Kind, Segment, find_gaps
 
 STREAMS = {"alerts": ALERTS_JSON, "events": EVENT_SPOOL}
 BLOCK_BYTES = 4 << 20
@@ -34,13 +34,13 @@ _EMPTY = hashlib.sha256().hexdigest()[:16]
 _TIME = re.compile(rb'\{"t":(\d{1,13}),|\{"timestamp":"([0-9T:.+\-]{23,32})"')
 
 
-def time_ms(line: bytes) -> int | None:
+def parse_line_time_ms(line: bytes) -> int | None:
     """Return the time at the beginning of a line; None if there is none."""
-    found = _TIME.match(line)
-    if found is None:
+    match = _TIME.match(line)
+    if match is None:
         return None
     try:
-        return int(found[1] or round(datetime.fromisoformat(found[2].decode()).timestamp() * 1000))
+        return int(match[1] or round(datetime.fromisoformat(match[2].decode()).timestamp() * 1000))
     except (ValueError, OverflowError):
         return None
 
@@ -59,16 +59,16 @@ class SourceLogFile:
         """True for a gzip file."""
         return self.path.suffix == COMPRESSED
 
-    def open_ranges(self, segments: Sequence[Segment]) -> list[tuple[int, int]]:
+    def unsealed_ranges(self, segments: Sequence[Segment]) -> list[tuple[int, int]]:
         """Return the byte ranges that `segments` of this file do not cover."""
         if not self.is_compressed or self.source == _EMPTY:
-            return gaps(segments, 0, self.size_bytes)
-        found = gaps(segments, 0, NO_END)
-        return [(begin, end) for begin, end in found if not begin or begin % 2**32 != self.size_bytes]
+            return find_gaps(segments, 0, self.size_bytes)
+        ranges = find_gaps(segments, 0, NO_END)
+        return [(begin, end) for begin, end in ranges if not begin or begin % 2**32 != self.size_bytes]
 
     def blocks(self, begin: int, end: int) -> Iterator[bytes]:
         """Yield the bytes of the range. Raises `StoreError`, after the complete lines of a truncated gzip file."""
-        with _opened(self.path) as file:
+        with _open_log_file(self.path) as file:
             file.seek(begin)
             while begin < end:
                 pieces, stop = [], min(begin + BLOCK_BYTES, end)
@@ -89,29 +89,29 @@ class SourceLogFile:
 
     def time_at(self, position: int) -> int | None:
         """Return the time in ms of the line at `position`; None if it has none."""
-        with _opened(self.path) as file:
+        with _open_log_file(self.path) as file:
             file.seek(position)
-            return time_ms(file.readline(HEAD_BYTES))
+            return parse_line_time_ms(file.readline(HEAD_BYTES))
 
     def marks(self, begin: int, end: int) -> list[tuple[int, int | None]]:
         """Return position and time of a line in each block of a plain file, then `end` with the time of the last line."""
-        found = []
-        with _opened(self.path) as file:
+        time_marks = []
+        with _open_log_file(self.path) as file:
             while begin < end:
                 file.seek(begin)
-                found.append((begin, time_ms(file.read(HEAD_BYTES))))
+                time_marks.append((begin, parse_line_time_ms(file.read(HEAD_BYTES))))
                 begin = file.seek(begin + BLOCK_BYTES) + len(file.readline(MAX_LINE_BYTES))
-            file.seek(_line_end(file, end - 1))
-            return [*found, (end, time_ms(file.read(HEAD_BYTES)))]
+            file.seek(_find_last_line_end(file, end - 1))
+            return [*time_marks, (end, parse_line_time_ms(file.read(HEAD_BYTES)))]
 
     def sync(self) -> None:
         """Sync the file, so that no power failure makes it shorter than its segments say."""
-        with _opened(self.path) as file, suppress(OSError):  # read-only media cannot be synced
+        with _open_log_file(self.path) as file, suppress(OSError):  # read-only media cannot be synced
             os.fdatasync(file.fileno())
 
 
 @contextmanager
-def _opened(path: Path) -> Iterator[io.BufferedIOBase]:
+def _open_log_file(path: Path) -> Iterator[io.BufferedIOBase]:
     """Open the file, or its compressed form if the day was closed meanwhile."""
     try:
         if not path.exists() and (packed := path.with_name(path.name + COMPRESSED)).exists():
@@ -123,19 +123,19 @@ def _opened(path: Path) -> Iterator[io.BufferedIOBase]:
         raise StoreError(path.name, reason) from error
 
 
-def _line_end(file: io.BufferedIOBase, size: int) -> int:
+def _find_last_line_end(file: io.BufferedIOBase, size: int) -> int:
     """Return the end of the last complete line in the first `size` bytes."""
     while size > 0:
         begin = file.seek(max(0, size - HEAD_BYTES))
-        if (found := file.read(size - begin).rfind(b"\n")) >= 0:
-            return begin + found + 1
+        if (newline_index := file.read(size - begin).rfind(b"\n")) >= 0:
+            return begin + newline_index + 1
         size = begin
     return 0
 
 
-def read_log(path: Path) -> SourceLogFile:
+def read_log_info(path: Path) -> SourceLogFile:
     """Return name and size of a log file. Raises `StoreError`."""
-    with _opened(path) as file:
+    with _open_log_file(path) as file:
         stat = os.fstat(file.fileno())
         size = stat.st_size
         if isinstance(file, gzip.GzipFile):
@@ -144,7 +144,7 @@ def read_log(path: Path) -> SourceLogFile:
                 int.from_bytes(os.pread(file.fileno(), 4, max(0, size - 4)), "little"),
             )
         else:
-            size = _line_end(file, size)
+            size = _find_last_line_end(file, size)
             file.seek(0)
         head = file.readline(HEAD_BYTES)
         if not head.strip():  # many files can begin with an empty line
@@ -155,15 +155,15 @@ def read_log(path: Path) -> SourceLogFile:
         )
 
 
-def log_paths(logs: Path, kind: Kind) -> list[tuple[int, Path]]:
+def list_log_paths(logs: Path, kind: Kind) -> list[tuple[int, Path]]:
     """Return the log files, the oldest first, each after the local beginning of its day in ms."""
-    stream, found = STREAMS[kind], set()
+    stream, dated_paths = STREAMS[kind], set()
     for (year, month), names in names_by_month(logs / stream.folder).items():
         for name in names:
             if (named := decode_name(stream, name)) is not None and not named.is_sum:
                 with suppress(ValueError, OverflowError):  # a foreign file with an impossible day
                     file = DayFile(stream=stream, day=date(year, month, named.day), part=named.part)
-                    found.add(
+                    dated_paths.add(
                         (int(datetime(year, month, named.day).timestamp()) * 1000, named.part, file.path)
                     )
-    return [(day_ms, logs / path) for day_ms, _, path in sorted(found)]
+    return [(day_ms, logs / path) for day_ms, _, path in sorted(dated_paths)]

@@ -25,10 +25,10 @@ def to_engine_text(lines: bytes) -> bytes:
     with suppress(UnicodeDecodeError):
         if b"\xf4" not in lines and (lines.isascii() or lines.decode()):
             return lines
-    return b"".join([line if line.isascii() else _valid(line) for line in BytesIO(lines)])
+    return b"".join([line if line.isascii() else _to_valid_utf8(line) for line in BytesIO(lines)])
 
 
-def _valid(line: bytes) -> bytes:
+def _to_valid_utf8(line: bytes) -> bytes:
     return _FOREIGN.sub(_to_replacements, line.decode("utf-8", "surrogateescape")).encode()
 
 
@@ -36,7 +36,7 @@ def _to_replacements(found: re.Match[str]) -> str:
     return "".join(chr(_REPLACEMENT_BASE + byte) for byte in found[0].encode("utf-8", "surrogateescape"))
 
 
-def engine_text(text: str) -> str:
+def to_stored_text(text: str) -> str:
     """Return a user's text in the form of the stored ones."""
     return to_engine_text(text.encode("utf-8", "surrogateescape")).decode()
 
@@ -45,14 +45,14 @@ def from_engine_text(text: str) -> bytes:
     """Return the original bytes of a stored text."""
     if text.isascii():
         return text.encode()
-    return _REPLACEMENTS.sub(_to_bytes, text).encode("utf-8", "surrogateescape")
+    return _REPLACEMENTS.sub(_restore_original_bytes, text).encode("utf-8", "surrogateescape")
 
 
-def _to_bytes(found: re.Match[str]) -> str:
+def _restore_original_bytes(found: re.Match[str]) -> str:
     return bytes(ord(char) - _REPLACEMENT_BASE for char in found[0]).decode("utf-8", "surrogateescape")
 
 
-def words_of(lines: bytes) -> set[bytes]:
+def extract_words(lines: bytes) -> set[bytes]:
     """Return the runs of ASCII letters in lower case, after all digits are removed: `Bob7x at 10` has `bobx` and `at`.
 
     If a line contains a text, each word of the text is part of a word of the line. Without digits most lines are
@@ -62,6 +62,6 @@ def words_of(lines: bytes) -> set[bytes]:
     return set(b" ".join(different).translate(_LETTERS).split())
 
 
-def address_words(lines: bytes) -> set[bytes]:
+def extract_address_words(lines: bytes) -> set[bytes]:
     """Return each IPv4 address without its first number, because a pattern that begins with a dot is far faster."""
     return set(_ADDRESS_END.findall(lines))

@@ -13,7 +13,7 @@ from garrison.config.model import HistoryConfig
 from garrison.core.errors import StoreError
 from garrison.core.times import time_text
 from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder, all_folders, locked
-from garrison.history.retention import StoredFile, expired
+from garrison.history.retention import StoredFile, find_expired_files
 from garrison.history.segments import (
     DAY_MS,
     GONE,
@@ -21,13 +21,13 @@ from garrison.history.segments import (
     MAX_SEGMENT_BYTES,
     SEAL_BYTES,
     Segment,
-    by_source,
-    current,
+    current_segments,
     decode_segment,
-    lost,
-    merges,
+    find_lost_segments,
+    group_by_source,
+    plan_merges,
 )
-from garrison.history.source_logs import STREAMS, SourceLogFile, log_paths, read_log
+from garrison.history.source_logs import STREAMS, SourceLogFile, list_log_paths, read_log_info
 
 log = logging.getLogger(__name__)
 
@@ -44,18 +44,18 @@ class FolderSurvey:
         self.folder = folder
         self._now_ms = now_ms
         self.segments = folder.segments()
-        self._of_source = by_source(self.segments)
+        self._of_source = group_by_source(self.segments)
         self.files: list[SourceLogFile] = []
         self.faults: list[str] = []
-        for _, path in () if folder.owner else log_paths(folder.logs, folder.kind):
+        for _, path in () if folder.owner else list_log_paths(folder.logs, folder.kind):
             try:
-                self.files.append(read_log(path))
+                self.files.append(read_log_info(path))
             except StoreError as error:
                 self.faults.append(str(error))
 
-    def open_ranges(self, file: SourceLogFile) -> list[tuple[int, int]]:
+    def unsealed_ranges(self, file: SourceLogFile) -> list[tuple[int, int]]:
         """Return the byte ranges of a log file that are not sealed."""
-        return file.open_ranges(self._of_source.get(file.source, []))
+        return file.unsealed_ranges(self._of_source.get(file.source, []))
 
     def is_closed(self, file: SourceLogFile) -> bool:
         """Return True when the node no longer writes to the file."""
@@ -69,7 +69,7 @@ class FolderSurvey:
         return [file for file in reversed(self.files) if self._is_due(file, seal_after_s)]
 
     def _is_due(self, file: SourceLogFile, seal_after_s: int) -> bool:
-        ranges = self.open_ranges(file)
+        ranges = self.unsealed_ranges(file)
         if not ranges:
             return False
         begin, end = ranges[0]
@@ -79,16 +79,16 @@ class FolderSurvey:
 
     def merges(self) -> list[list[Segment]]:
         """Return the runs of segments that should become one."""
-        return list(merges(self.segments, self._now_ms, MERGED_BYTES[self.folder.kind]))
+        return list(plan_merges(self.segments, self._now_ms, MERGED_BYTES[self.folder.kind]))
 
     def lost(self) -> list[Segment]:
         """Return the damaged segments that cannot be made again, because their log file is gone."""
         sources = {file.source for file in self.files}
-        return [each for each in lost(self.segments) if each.source not in sources]
+        return [segment for segment in find_lost_segments(self.segments) if segment.source not in sources]
 
     def since_ms(self) -> int:
         """Return the time of the oldest record; 0 without one."""
-        times = [each.first_ms for each in current(self.segments) if each.records]
+        times = [segment.first_ms for segment in current_segments(self.segments) if segment.records]
         oldest = next(
             (file for file in self.files if file.size_bytes and file.source not in self._of_source), None
         )
@@ -97,12 +97,12 @@ class FolderSurvey:
         return min(times, default=0)
 
 
-def own_surveys(logs: Path, now_ms: int) -> list[FolderSurvey]:
+def survey_local_folders(logs: Path, now_ms: int) -> list[FolderSurvey]:
     """Return the surveys of this node's alerts and events."""
     return [FolderSurvey(SegmentFolder(logs, kind), now_ms) for kind in KINDS]
 
 
-def tidy(logs: Path, config: HistoryConfig, now_ms: int) -> None:
+def delete_obsolete_files(logs: Path, config: HistoryConfig, now_ms: int) -> None:
     """Delete replaced files, then the files beyond the limits, and log the latter. Raises `OSError`."""
     if not config.keeps_events:
         (logs / EVENT_SPOOL.link_path).unlink(missing_ok=True)
@@ -116,32 +116,32 @@ def tidy(logs: Path, config: HistoryConfig, now_ms: int) -> None:
             _remove_replaced(survey)
     for survey in surveys:
         _remove_sealed_spool(survey)
-    stored = {survey.folder: set(_stored(survey)) for survey in surveys}
+    stored = {survey.folder: set(_list_stored_files(survey)) for survey in surveys}
     files = sorted(file for own in stored.values() for file in own)
     deleted: dict[tuple[str, str], list[StoredFile]] = {}
-    for file, option in expired(files, config, now_ms, shutil.disk_usage(logs).total).items():
-        _delete(file.path, [survey.folder for survey in surveys])
+    for file, option in find_expired_files(files, config, now_ms, shutil.disk_usage(logs).total).items():
+        _delete_file(file.path, [survey.folder for survey in surveys])
         deleted.setdefault((file.kind, option), []).append(file)
     for (kind, option), gone in deleted.items():
         log.log(
             logging.INFO if option.endswith("<max_age>") else logging.WARNING,
             "The history deleted the %s from %s to %s (%d files, %d sealed records, %d bytes) because of <history>%s.",
             kind,
-            time_text(min(each.first_ms for each in gone)),
-            time_text(max(each.last_ms for each in gone)),
+            time_text(min(stored_file.first_ms for stored_file in gone)),
+            time_text(max(stored_file.last_ms for stored_file in gone)),
             len(gone),
-            sum(each.records for each in gone),
-            sum(each.size_bytes for each in gone),
+            sum(stored_file.records for stored_file in gone),
+            sum(stored_file.size_bytes for stored_file in gone),
             option,
         )
     for survey in surveys:  # last, because it needs room on the disk
         survey.folder.move_notes()
         own = set() if survey.folder.owner else stored[survey.folder]
         gone_ms = [file.last_ms for gone in deleted.values() for file in gone if file in own]
-        survey.folder.note_deletion(max(gone_ms, default=0))
+        survey.folder.record_deletion(max(gone_ms, default=0))
 
 
-def _delete(path: Path, folders: list[SegmentFolder]) -> None:
+def _delete_file(path: Path, folders: list[SegmentFolder]) -> None:
     """Delete a file of the spool, or leave the mark of a segment."""
     if (segment := decode_segment(path.name)) is None:
         path.unlink(missing_ok=True)
@@ -151,32 +151,41 @@ def _delete(path: Path, folders: list[SegmentFolder]) -> None:
 
 def _remove_replaced(survey: FolderSurvey) -> None:
     folder, sources = survey.folder, {file.source for file in survey.files}
-    needed = {*current(survey.segments), *lost(survey.segments)}
-    for each in survey.segments:
-        is_mark = each.state == GONE and bool(each.source in sources or folder.owner or survey.faults)
-        if each not in needed and not is_mark:
-            folder.remove(each)
+    needed = {*current_segments(survey.segments), *find_lost_segments(survey.segments)}
+    for segment in survey.segments:
+        is_mark = segment.state == GONE and bool(segment.source in sources or folder.owner or survey.faults)
+        if segment not in needed and not is_mark:
+            folder.remove(segment)
 
 
 def _remove_sealed_spool(survey: FolderSurvey) -> None:
-    of_source = by_source(current(survey.segments))
+    of_source = group_by_source(current_segments(survey.segments))
     for file in survey.files if survey.folder.kind == "events" else ():
-        if survey.is_closed(file) and not survey.open_ranges(file):
+        if survey.is_closed(file) and not survey.unsealed_ranges(file):
             with locked(file.path, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
                 if has_no_reader and all(map(survey.folder.verify, of_source.get(file.source, []))):
                     file.path.unlink()
 
 
-def _stored(survey: FolderSurvey) -> list[StoredFile]:
+def _list_stored_files(survey: FolderSurvey) -> list[StoredFile]:
     """Return the files that count for the limits. Unsealed events count too, so that a failing sealer fills no disk."""
-    folder, found = survey.folder, []
-    for each in (*current(survey.segments), *lost(survey.segments)):
-        size = folder.size_of(each)
-        found.append(
-            StoredFile(each.last_ms, each.first_ms, folder.kind, size, each.records, folder.path / each.path)
+    folder, stored_files = survey.folder, []
+    for segment in (*current_segments(survey.segments), *find_lost_segments(survey.segments)):
+        size = folder.size_of(segment)
+        stored_files.append(
+            StoredFile(
+                segment.last_ms,
+                segment.first_ms,
+                folder.kind,
+                size,
+                segment.records,
+                folder.path / segment.path,
+            )
         )
     for file in survey.files if folder.kind == "events" else ():
-        if survey.is_closed(file) and survey.open_ranges(file):
+        if survey.is_closed(file) and survey.unsealed_ranges(file):
             first_ms = file.time_at(0) or file.changed_ms
-            found.append(StoredFile(file.changed_ms, first_ms, folder.kind, file.size_bytes, 0, file.path))
-    return found
+            stored_files.append(
+                StoredFile(file.changed_ms, first_ms, folder.kind, file.size_bytes, 0, file.path)
+            )
+    return stored_files

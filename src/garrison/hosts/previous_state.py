@@ -13,7 +13,7 @@ from typing import Any
 
 from garrison.analysis.modules.assessment_results import MAX_CHECKS, AssessedPolicy
 from garrison.core.limits.rate import RateLimit
-from garrison.hosts.reader import connect_readonly, is_damage, report_damage, rows_at
+from garrison.hosts.reader import connect_readonly, is_damage, report_damage, rows_at_sql
 from garrison.hosts.schema import SECOND, agent_number
 from garrison.hosts.tables import SCA_CHECKS, SCA_POLICIES
 
@@ -33,17 +33,17 @@ class StoredStates:
         self._limit = RateLimit(burst=50, per_s=0.1)
 
     def policy(self, agent: bytes, policy_id: str, after: float, at: float) -> AssessedPolicy:
-        found = AssessedPolicy()
+        assessed = AssessedPolicy()
         if not (agent.isdigit() and policy_id.isprintable() and self._limit.allows(agent.decode(), at)):
-            return found
-        checks, policies = (rows_at(table, int(at * SECOND)) for table in (SCA_CHECKS, SCA_POLICIES))
+            return assessed
+        checks, policies = (rows_at_sql(table, int(at * SECOND)) for table in (SCA_CHECKS, SCA_POLICIES))
         where = f"WHERE agent = ? AND policy_id = ? AND since > ? LIMIT {MAX_CHECKS}"
         values = agent_number(agent.decode()), policy_id, int(after * SECOND)
         for check, result, scan in self._query(f"SELECT id, result, checksum FROM {checks} {where}", values):
-            found.results[str(check)] = result or "", scan
+            assessed.results[str(check)] = result or "", scan
         for digest, file_digest in self._query(f"SELECT hash, hash_file FROM {policies} {where}", values):
-            found.hash, found.file_hash = digest or "", file_digest or ""
-        return found
+            assessed.hash, assessed.file_hash = digest or "", file_digest or ""
+        return assessed
 
     def has_finding(self, agent: bytes, text: bytes, at: float) -> bool:
         key = "(SELECT id FROM row_keys WHERE text = ?)"

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from garrison.core.errors import StoreError
-from garrison.hosts.schema import END_OF_TIME, REPAIRING, SUSPECT, quoted, schema_script
+from garrison.hosts.schema import END_OF_TIME, REPAIRING, SUSPECT, quote_columns, schema_script
 from garrison.hosts.tables import FIM_TABLES, JUDGED_TABLES, TABLES, Cell, HostTable
 from garrison.query.sql import SQLITE_FUNCTIONS
 
@@ -127,7 +127,7 @@ class HostReader:
         """Return the number of present rows and the moment of the last change for each of `agents()`."""
         statement = (
             "SELECT agent, total(host_tables.rows), coalesce(max(changed), 0) FROM budgets"
-            f" LEFT JOIN host_tables USING (agent) WHERE {_among('agent', agents)} GROUP BY agent"
+            f" LEFT JOIN host_tables USING (agent) WHERE {_in_list_sql('agent', agents)} GROUP BY agent"
         )
         return {agent: (int(rows), changed) for agent, rows, changed in self.db.execute(statement)}
 
@@ -135,21 +135,21 @@ class HostReader:
         self, table: HostTable, agents: Iterable[int] | None = None, as_of: int | None = None, **equal: Cell
     ) -> Iterator[HostRow]:
         """Return the rows in no order. `equal` has wanted values of columns."""
-        return self._rows(table, rows_at(table, as_of), agents, equal)
+        return self._rows(table, rows_at_sql(table, as_of), agents, equal)
 
     def versions(self, table: HostTable, agent: int, **equal: Cell) -> list[HostRow]:
         """Return the present and all former rows of a host, oldest first."""
-        found = self._rows(table, _both(table, "1", "1"), [agent], equal)
-        return sorted(found, key=lambda row: row.since)
+        rows = self._rows(table, _present_and_past_sql(table, "1", "1"), [agent], equal)
+        return sorted(rows, key=lambda row: row.since)
 
     def changes(
         self, table: HostTable, agents: Iterable[int] | None, after: int, until: int = END_OF_TIME
     ) -> list[RowChange]:
         """Return the changes with `after < at <= until`, oldest first. The rows of a first scan are new rows."""
         if agents is None:
-            agents = [each.agent for each in self.changed_tables([table], after)]
+            agents = [table_facts.agent for table_facts in self.changed_tables([table], after)]
         began = f"since > {after:d} AND since <= {until:d}"
-        source = _both(table, began, f"until > {after:d} AND (until <= {until:d} OR {began})")
+        source = _present_and_past_sql(table, began, f"until > {after:d} AND (until <= {until:d} OR {began})")
         new, old = {}, {}
         for row in self._rows(table, source, agents, {}):
             if row.since > after:
@@ -163,16 +163,16 @@ class HostReader:
 
         This is the feed of changes: handle these tables, then keep `moment` as the next `after`, on any node.
         """
-        found = self.db.execute(
+        rows = self.db.execute(
             f"{_FACTS} WHERE name IN (SELECT value FROM json_each(?)) AND changed > ? ORDER BY changed",
             (json.dumps([table.name for table in tables]), after),
         )
-        return [TableFacts(agent, TABLES[name], *rest) for agent, name, *rest in found]
+        return [TableFacts(agent, TABLES[name], *rest) for agent, name, *rest in rows]
 
     def facts(self, table: HostTable, agent: int) -> TableFacts:
         """Return the present size and the scan times of a host's table."""
-        found = self.db.execute(f"{_FACTS} WHERE agent = ? AND name = ?", (agent, table.name)).fetchone()
-        return TableFacts(agent, table, *(found or ())[2:])
+        row = self.db.execute(f"{_FACTS} WHERE agent = ? AND name = ?", (agent, table.name)).fetchone()
+        return TableFacts(agent, table, *(row or ())[2:])
 
     def first_report(self, table: HostTable, agent: int) -> int | None:
         """Return the moment from which a host's table is known; 0 if it was always empty, None if it is unknown."""
@@ -189,7 +189,7 @@ class HostReader:
     def _has_syncs(self) -> bool:
         return bool(self.db.execute("SELECT 1 FROM sqlite_schema WHERE name = 'syncs'").fetchone())
 
-    def _syncs(self, columns: str, where: str) -> list[Any]:
+    def _query_syncs(self, columns: str, where: str) -> list[Any]:
         return (
             self.db.execute(f"SELECT {columns} FROM syncs WHERE {where}").fetchall()
             if self._has_syncs
@@ -198,20 +198,21 @@ class HostReader:
 
     def running_syncs(self, agents: Iterable[int] | None = None) -> list[RunningSync]:
         """Return the synchronizations that have not ended."""
-        rows = self._syncs(
-            "agent, name, began, active, request", f"ended = {END_OF_TIME} AND {_among('agent', agents)}"
+        rows = self._query_syncs(
+            "agent, name, began, active, request",
+            f"ended = {END_OF_TIME} AND {_in_list_sql('agent', agents)}",
         )
         return [RunningSync(agent, TABLES[name], *rest) for agent, name, *rest in rows]
 
     def synchronized(self, after: int) -> set[int]:
         """Return the hosts whose system or packages were being synchronized at any time after a moment."""
-        return {agent for (agent,) in self._syncs("agent", f"ended > {after:d} AND {_JUDGED}")}
+        return {agent for (agent,) in self._query_syncs("agent", f"ended > {after:d} AND {_JUDGED}")}
 
     def settled(self, agent: int, moment: int) -> int:
         """Return the last moment up to `moment` at which a host's system and packages were not being synchronized."""
         for _ in range(MAX_CHAINED_SYNCS):
             where = f"agent = {agent:d} AND {_JUDGED} AND began <= {moment:d} AND ended > {moment:d}"
-            if not (spans := self._syncs("began", where)):
+            if not (spans := self._query_syncs("began", where)):
                 break
             moment = min(spans)[0] - 1
         return moment
@@ -220,8 +221,10 @@ class HostReader:
         self, table: HostTable, ids: Iterable[int] | None = None, **equal: Cell
     ) -> Iterator[RowContent]:
         """Return each distinct combination of shared columns once, including those of former rows."""
-        where = _among("content", ids) + _equal(table, equal)
-        statement = f"SELECT content, held {quoted(table.shared)} FROM {table.name}_content WHERE {where}"
+        where = _in_list_sql("content", ids) + _equality_sql(table, equal)
+        statement = (
+            f"SELECT content, held {quote_columns(table.shared)} FROM {table.name}_content WHERE {where}"
+        )
         for content, held, *cells in self.db.execute(statement, tuple(equal.values())):
             yield RowContent(content, held, dict(zip(table.shared, cells, strict=True)))
 
@@ -233,9 +236,9 @@ class HostReader:
         as_of: int | None = None,
     ) -> Iterator[ContentHolder]:
         """Return the hosts with these contents, once for each row and in no order."""
-        where = present = f"{_among('content', contents)} AND {_among('agent', agents)}"
+        where = present = f"{_in_list_sql('content', contents)} AND {_in_list_sql('agent', agents)}"
         if table in FIM_TABLES and contents is not None:
-            keys = f"SELECT first_key FROM {table.name}_content WHERE {_among('content', contents)}"
+            keys = f"SELECT first_key FROM {table.name}_content WHERE {_in_list_sql('content', contents)}"
             present += f" AND key IN ({keys})"
             if agents is None:
                 present += f" AND agent IN (SELECT agent FROM host_tables WHERE name = '{table.name}')"
@@ -263,37 +266,37 @@ class HostReader:
     ) -> Iterator[HostRow]:
         statement = (
             "SELECT agent, (SELECT text FROM row_keys WHERE row_keys.id = key), since, until, changes, is_initial,"
-            f" checksum {quoted(table.columns)} FROM {source}"
-            f" WHERE {_among('agent', agents)} {_equal(table, equal)}"
+            f" checksum {quote_columns(table.columns)} FROM {source}"
+            f" WHERE {_in_list_sql('agent', agents)} {_equality_sql(table, equal)}"
         )
-        return (_row(table, found) for found in self.db.execute(statement, tuple(equal.values())))
+        return (_to_host_row(table, record) for record in self.db.execute(statement, tuple(equal.values())))
 
 
-def rows_at(table: HostTable, as_of: int | None) -> str:
+def rows_at_sql(table: HostTable, as_of: int | None) -> str:
     """Return the SQL after FROM for the rows at a moment. It has the columns of the view `T_rows`."""
     if as_of is None:
         return f"{table.name}_rows"
-    return _both(table, f"since <= {as_of:d}", f"since <= {as_of:d} AND until > {as_of:d}")
+    return _present_and_past_sql(table, f"since <= {as_of:d}", f"since <= {as_of:d} AND until > {as_of:d}")
 
 
-def _both(table: HostTable, present: str, past: str) -> str:
+def _present_and_past_sql(table: HostTable, present: str, past: str) -> str:
     name = table.name
     return (
         f"(SELECT * FROM {name}_rows WHERE {present} UNION ALL SELECT * FROM {name}_past_rows WHERE {past})"
     )
 
 
-def _among(column: str, numbers: Iterable[int] | None) -> str:
+def _in_list_sql(column: str, numbers: Iterable[int] | None) -> str:
     return "1" if numbers is None else f"{column} IN ({','.join(f'{number:d}' for number in numbers)})"
 
 
-def _equal(table: HostTable, equal: dict[str, Cell]) -> str:
+def _equality_sql(table: HostTable, equal: dict[str, Cell]) -> str:
     if unknown := equal.keys() - table.columns.keys():
         raise KeyError(f"{table.name} has no column {min(unknown)!r}")
     return "".join(f' AND "{name}" IS ?' for name in equal)
 
 
-def _row(table: HostTable, found: Sequence[Any]) -> HostRow:
+def _to_host_row(table: HostTable, found: Sequence[Any]) -> HostRow:
     agent, key, since, until, changes, is_initial, checksum, *cells = found
     named = dict(zip(table.columns, cells, strict=True))
     text = key.decode("utf-8", "backslashreplace")

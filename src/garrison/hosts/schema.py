@@ -76,23 +76,23 @@ def agent_number(identity: str) -> int:
     return number + max(0, len(identity) - len(f"{number:03d}")) * _PER_EXTRA_ZERO
 
 
-def agent_text(agent: int) -> str:
+def format_agent_id(agent: int) -> str:
     """Return an agent's id as the registry writes it; the reverse of `agent_number`."""
     zeros, number = divmod(agent, _PER_EXTRA_ZERO)
     return f"{'0' * zeros}{number:03d}" if zeros <= _MAX_EXTRA_ZEROS else str(agent)
 
 
-def moment_of(at: datetime) -> int:
+def to_timestamp_us(at: datetime) -> int:
     """Return an aware time as microseconds since 1970."""
     return (at - _EPOCH) // timedelta(microseconds=1)
 
 
-def time_of(moment: int) -> datetime:
+def from_timestamp_us(moment: int) -> datetime:
     """Return a moment as a time in UTC."""
     return _EPOCH + timedelta(microseconds=moment)
 
 
-def quoted(columns: Iterable[str]) -> str:
+def quote_columns(columns: Iterable[str]) -> str:
     """Return `, "a", "b"`. Some columns are keywords of SQL."""
     return "".join(f', "{name}"' for name in columns)
 
@@ -103,7 +103,7 @@ def schema_script() -> str:
     return f"BEGIN; {_COMMON} {SYNCS_SCRIPT} {tables} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT;"
 
 
-def _typed(columns: ColumnTypes) -> str:
+def _format_column_definitions(columns: ColumnTypes) -> str:
     return "".join(f', "{name}" {_TYPES[kind]}' for name, kind in columns.items())
 
 
@@ -111,12 +111,12 @@ def _table_script(table: HostTable) -> str:
     """A row has no checksum of its own while it equals the checksum of its content's first row."""
     name = table.name
     row = "agent INTEGER, key INTEGER, content INTEGER, since INTEGER, changes INTEGER, is_initial INTEGER"
-    row += ", own_checksum BLOB" + _typed({**table.own, **table.gauges})
-    shown = f"agent, key, content, since, changes, is_initial, {CHECKSUM} AS checksum {quoted(table.columns)}"
+    row += ", own_checksum BLOB" + _format_column_definitions({**table.own, **table.gauges})
+    shown = f"agent, key, content, since, changes, is_initial, {CHECKSUM} AS checksum {quote_columns(table.columns)}"
     script = f"""
         CREATE TABLE {name}_content (
             content INTEGER PRIMARY KEY AUTOINCREMENT, held INTEGER, digest BLOB UNIQUE, first_key INTEGER,
-            first_checksum BLOB {_typed(table.shared)}
+            first_checksum BLOB {_format_column_definitions(table.shared)}
         );
         CREATE TABLE {name}_now ({row}, PRIMARY KEY (agent, key)) WITHOUT ROWID;
         CREATE TABLE {name}_past (until INTEGER, {row}, PRIMARY KEY (agent, until, key)) WITHOUT ROWID;
@@ -127,5 +127,5 @@ def _table_script(table: HostTable) -> str:
     if table not in FIM_TABLES:
         script += f"CREATE INDEX {name}_now_content ON {name}_now (content);"
     return script + "".join(
-        f"CREATE INDEX {name}_{each} ON {name}_content ({each});" for each in table.searched
+        f"CREATE INDEX {name}_{column} ON {name}_content ({column});" for column in table.searched
     )

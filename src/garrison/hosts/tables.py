@@ -41,43 +41,43 @@ class HostTable:
 TABLES: dict[str, HostTable] = {}
 
 
-def _columns(text: str) -> ColumnTypes:
+def _parse_columns(text: str) -> ColumnTypes:
     """Return the columns of `name count:i share:r`: a text, an integer and a real number."""
     words = (word.partition(":") for word in text.split())
     return {name: {"": str, "i": int, "r": float}[kind] for name, _, kind in words}
 
 
-def _table(
+def _define_table(
     name: str, identity: str, shared: str, *, own: str = "", gauges: str = "", searched: str = ""
 ) -> HostTable:
-    kinds = _columns(shared), _columns(own), _columns(gauges)
+    kinds = _parse_columns(shared), _parse_columns(own), _parse_columns(gauges)
     TABLES[name] = HostTable(name, tuple(identity.split()), *kinds, tuple(searched.split()))
     return TABLES[name]
 
 
-OSINFO = _table(
+OSINFO = _define_table(
     "osinfo",
     "os_name",
     "os_name architecture os_version os_codename os_major os_minor os_patch os_build os_platform sysname release "
     "version os_release os_display_version",
     own="hostname",
 )
-HWINFO = _table(
+HWINFO = _define_table(
     "hwinfo",
     "board_serial",
     "cpu_name cpu_cores:i ram_total:i",
     own="board_serial",
     gauges="cpu_mhz:r ram_free:i ram_usage:i",
 )
-PACKAGES = _table(
+PACKAGES = _define_table(
     "packages",
     "name version architecture format location",
     "name version architecture format location vendor groups description priority multiarch source size:i",
     own="install_time",
     searched="name",
 )
-HOTFIXES = _table("hotfixes", "hotfix", "hotfix")
-PROCESSES = _table(
+HOTFIXES = _define_table("hotfixes", "hotfix", "hotfix")
+PROCESSES = _define_table(
     "processes",
     "pid",
     "name cmd argvs euser ruser suser egroup rgroup sgroup fgroup",
@@ -85,7 +85,7 @@ PROCESSES = _table(
     gauges="state utime:i stime:i priority:i nice:i size:i share:i vm_size:i resident:i nlwp:i processor:i",
     searched="name",
 )
-PORTS = _table(
+PORTS = _define_table(
     "ports",
     "inode protocol local_ip local_port",
     "protocol local_port:i state process",
@@ -93,16 +93,18 @@ PORTS = _table(
     gauges="tx_queue:i rx_queue:i",
     searched="local_port",
 )
-NETWORK_IFACE = _table(
+NETWORK_IFACE = _define_table(
     "network_iface",
     "name adapter type",
     "name adapter type state mtu:i",
     own="mac",
     gauges="tx_packets:i tx_bytes:i tx_errors:i tx_dropped:i rx_packets:i rx_bytes:i rx_errors:i rx_dropped:i",
 )
-NETWORK_PROTOCOL = _table("network_protocol", "iface type", "iface type gateway dhcp metric")
-NETWORK_ADDRESS = _table("network_address", "iface proto address", "iface proto:i address netmask broadcast")
-USERS = _table(
+NETWORK_PROTOCOL = _define_table("network_protocol", "iface type", "iface type gateway dhcp metric")
+NETWORK_ADDRESS = _define_table(
+    "network_address", "iface proto address", "iface proto:i address netmask broadcast"
+)
+USERS = _define_table(
     "users",
     "user_name",
     "user_name user_full_name user_home user_uuid user_groups user_roles user_shell user_type "
@@ -114,12 +116,12 @@ USERS = _table(
     "user_auth_failed_timestamp:r process_pid:i login_status:i host_ip login_tty login_type",
     searched="user_name",
 )
-GROUPS = _table(
+GROUPS = _define_table(
     "groups",
     "group_name",
     "group_name group_id:i group_id_signed:i group_is_hidden:i group_description group_uuid group_users",
 )
-SERVICES = _table(
+SERVICES = _define_table(
     "services",
     "service_id file_path",
     "service_id file_path service_name service_description service_type service_state service_sub_state "
@@ -131,7 +133,7 @@ SERVICES = _table(
     "error_log_file_path",
     gauges="process_pid:i service_target_ephemeral_id:i",
 )
-BROWSER_EXTENSIONS = _table(
+BROWSER_EXTENSIONS = _define_table(
     "browser_extensions",
     "browser_name user_id browser_profile_path package_name package_version",
     "browser_name package_name package_version package_id package_description package_vendor package_build_version "
@@ -145,7 +147,7 @@ JUDGED_TABLES = OSINFO, PACKAGES
 """The tables from which vulnerabilities are found."""
 
 FIM_TABLES = FILES, REGISTRY_KEYS, REGISTRY_VALUES, OLD_REGISTRY = tuple(
-    _table(
+    _define_table(
         name,
         "path arch value_name",
         "path arch value_name type value_type size:i perm uid gid user_name group_name hash_md5 hash_sha1 "
@@ -158,14 +160,14 @@ FIM_TABLES = FILES, REGISTRY_KEYS, REGISTRY_VALUES, OLD_REGISTRY = tuple(
 )
 """Agents before 4.6 have keys and values in `old_registry`. On Windows, `perm` is the JSON text of an object."""
 
-SCA_POLICIES = _table(
+SCA_POLICIES = _define_table(
     "sca_policies",
     "policy_id",
     "policy_id name file description references hash_file",
     own="passed:i failed:i invalid:i total_checks:i score:r hash",
     gauges="scan_id:i start_time:i end_time:i",
 )
-SCA_CHECKS = _table(
+SCA_CHECKS = _define_table(
     "sca_checks",
     "policy_id id",
     "policy_id id:i title description rationale remediation references condition file process directory registry "
@@ -176,10 +178,10 @@ SCA_CHECKS = _table(
 
 NOT_APPLICABLE = "not applicable"
 
-ROOTCHECK = _table("rootcheck", "log", "log pci_dss cis", gauges="date_last:i")
+ROOTCHECK = _define_table("rootcheck", "log", "log pci_dss cis", gauges="date_last:i")
 """A finding was first seen at its row's `since`. `date_last` is in Unix seconds."""
 
-CISCAT = _table(
+CISCAT = _define_table(
     "ciscat",
     "benchmark profile",
     "benchmark profile",

@@ -119,17 +119,17 @@ class AgentAdmission:
             peer.abort()
             return False
         peers.add(peer)
-        self._enter(peer)
+        self._track_unidentified(peer)
         return True
 
-    def _enter(self, peer: TcpPeer) -> None:
+    def _track_unidentified(self, peer: TcpPeer) -> None:
         is_crowd = self._host.trusts_proxy(peer.source)
         for other in self._unidentified.add(peer, peer.source, self._host.now(), is_shared=is_crowd):
             other.abort()
 
     def admits(self, peer: TcpPeer, early: bytes) -> bool:
         """True when the first data of a connection may be processed now; otherwise `TcpPeer.admitted` follows."""
-        if not self.has_memory(peer, len(early)):
+        if not self.check_memory_limit(peer, len(early)):
             return False
         if self.queue.enter(peer, peer.source, self._host.now(), self._unfinished):
             return True
@@ -141,10 +141,10 @@ class AgentAdmission:
             last.abort()
         if not self._is_admitting:
             self._is_admitting = True
-            self._task_set.start(self._admit(), name="admit")
+            self._task_set.start(self._admit_queued(), name="admit")
         return False
 
-    def has_memory(self, peer: TcpPeer, held_bytes: int) -> bool:
+    def check_memory_limit(self, peer: TcpPeer, held_bytes: int) -> bool:
         """False when an unidentified peer keeps too much data in memory: its connection is aborted then."""
         if self._unidentified.may_hold(peer, held_bytes):
             return True
@@ -156,13 +156,13 @@ class AgentAdmission:
         peer.abort()
         return False
 
-    async def _admit(self) -> None:
+    async def _admit_queued(self) -> None:
         """Admits connections from the queue until it is empty."""
         try:
             while len(self.queue):
                 await self._deps.clock.sleep(ADMIT_EVERY_S)
                 for peer in self.queue.due(self._host.now(), self._unfinished):
-                    self._enter(peer)
+                    self._track_unidentified(peer)
                     peer.admitted()
         finally:
             self._is_admitting = False
@@ -179,7 +179,7 @@ class AgentAdmission:
 
     # -- answers to sessions ------------------------------------------------------------------------------------
 
-    def _answer_later(self, peer: Peer, answer: Coroutine[None, None, None], name: str) -> None:
+    def _respond_in_task(self, peer: Peer, answer: Coroutine[None, None, None], name: str) -> None:
         """Runs `answer` in a task. The connection is closed when it fails, so that the peer does not wait forever."""
 
         async def run() -> None:
@@ -200,15 +200,15 @@ class AgentAdmission:
         async def answer() -> None:
             peer.send_clear(await self._deps.answer_probe(probe))
 
-        self._answer_later(peer, answer(), "probe")
+        self._respond_in_task(peer, answer(), "probe")
 
     def find(self, peer: Peer, wanted: FindAgent) -> list[Effect]:
         """Finds the agent in memory, or asks the cluster for it."""
         keys = self._deps.keys
         agent = keys.by_address(wanted.address) if wanted.address else keys.agent(wanted.identity or "")
         if agent is not None:
-            return self._found(peer, agent)
-        self._answer_later(peer, self._find_in_cluster(peer, wanted), "find")
+            return self._complete_lookup(peer, agent)
+        self._respond_in_task(peer, self._find_in_cluster(peer, wanted), "find")
         return []
 
     async def _find_in_cluster(self, peer: Peer, wanted: FindAgent) -> None:
@@ -225,15 +225,15 @@ class AgentAdmission:
                 )
             return
         if not peer.session.closed:
-            self._host.perform(peer, self._found(peer, agent))
+            self._host.perform(peer, self._complete_lookup(peer, agent))
 
-    def _found(self, peer: Peer, agent: Agent | None) -> list[Effect]:
+    def _complete_lookup(self, peer: Peer, agent: Agent | None) -> list[Effect]:
         pair = self._counters.last(agent.id) if agent is not None else None
         return peer.session.known(agent, self._host.now(), self._host.at(), pair)
 
     def bind(self, peer: Peer, agent: Agent, *, is_checked: bool = False) -> list[Effect]:
         """Makes `peer` the agent's one connection, unless another one is alive. `is_checked`: that one was checked."""
-        if (reason := self._refusal(peer, agent)) is not None:
+        if (reason := self._refusal_reason(peer, agent)) is not None:
             return peer.session.refuse_binding(reason)
         self._handover.free_draining(agent.id)
         stays, replaced = self._connections.enter(agent.id, peer, self._host.now())
@@ -242,11 +242,11 @@ class AgentAdmission:
         if stays and isinstance(peer, TcpPeer):
             self._unidentified.remove(peer)
         if stays and self._deps.claims is not None:
-            self._answer_later(peer, self._claim(peer, agent.id, self._deps.claims), "bind")
+            self._respond_in_task(peer, self._claim_agent(peer, agent.id, self._deps.claims), "bind")
             return []
         holder = self._connections.holder(agent.id)
         if not stays and not is_checked and holder is not None and holder.session.is_greeted:
-            self._answer_later(peer, self._bind_after_check(peer, agent, holder), "check")
+            self._respond_in_task(peer, self._bind_after_check(peer, agent, holder), "check")
             return []
         if stays:
             self._host.intake.keep_early(peer)
@@ -254,7 +254,7 @@ class AgentAdmission:
             stays, self._host.now(), self._host.at(), holder.source if holder is not None else ""
         )
 
-    def _refusal(self, peer: Peer, agent: Agent) -> str | None:
+    def _refusal_reason(self, peer: Peer, agent: Agent) -> str | None:
         """The reason why the agent is not let in now. UDP agents come here also while no connection is accepted."""
         if self._handover.redirected.holds(agent.id, self._host.now()):
             return MOVED
@@ -273,7 +273,7 @@ class AgentAdmission:
         if not peer.session.closed:
             self._host.perform(peer, self.bind(peer, agent, is_checked=True))
 
-    async def _until_free(self, peer: Peer, is_taken: Callable[[], Awaitable[bool]]) -> bool:
+    async def _wait_until_released(self, peer: Peer, is_taken: Callable[[], Awaitable[bool]]) -> bool:
         """True once no other node or process has a live connection of the agent. Each checks its own when asked."""
         until = self._host.now() + RELEASED_WITHIN_S
         while await is_taken():
@@ -286,7 +286,7 @@ class AgentAdmission:
                 self._unfinished += 1
         return True
 
-    async def _claim(self, peer: Peer, identity: str, claims: AgentClaims) -> None:
+    async def _claim_agent(self, peer: Peer, identity: str, claims: AgentClaims) -> None:
         """Claims the agent for this process, and answers `Bind`."""
         refusal: str | None = None
 
@@ -295,7 +295,7 @@ class AgentAdmission:
             refusal = await claims.claim(identity)
             return refusal == ""
 
-        await self._until_free(peer, is_taken)
+        await self._wait_until_released(peer, is_taken)
         session = peer.session
         if session.closed or self._connections.holder(identity) is not peer:
             if refusal is None and self._connections.holder(identity) is None:
@@ -311,9 +311,9 @@ class AgentAdmission:
 
     def greet(self, peer: Peer, hello: AdmitAgent) -> None:
         """Admits the agent once its last node has released it. A node that does not answer in time is ignored."""
-        self._answer_later(peer, self._greet(peer, hello), "greet")
+        self._respond_in_task(peer, self._admit_when_released(peer, hello), "greet")
 
-    async def _greet(self, peer: Peer, hello: AdmitAgent) -> None:
+    async def _admit_when_released(self, peer: Peer, hello: AdmitAgent) -> None:
         async def is_taken() -> bool:
             try:
                 async with asyncio.timeout(CLAIM_WITHIN_S):
@@ -322,7 +322,7 @@ class AgentAdmission:
                 log.debug("Agent %s is taken without an answer of its last node: %s", hello.agent.id, error)
                 return False
 
-        may = await self._until_free(peer, is_taken)
+        may = await self._wait_until_released(peer, is_taken)
         if peer.session.closed:
             return
         if may and hello.is_hello:

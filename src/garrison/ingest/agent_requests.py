@@ -49,14 +49,14 @@ class Requests:
         self, agent: str, send: Sender, target: str, payload: bytes | None, *, is_udp: bool
     ) -> bytes:
         """The agent's answer, or one of the `err` texts. `send` returns False when the message cannot be sent."""
-        if not await self._take_slot():
+        if not await self._acquire_slot():
             return NO_SLOT
         try:
-            return await self._ask(agent, send, target, payload, is_udp=is_udp)
+            return await self._send_and_wait(agent, send, target, payload, is_udp=is_udp)
         finally:
-            self._give_slot()
+            self._release_slot()
 
-    async def _take_slot(self) -> bool:
+    async def _acquire_slot(self) -> bool:
         """Waits for one of the `request_pool` slots. False after `request_timeout`."""
         if self._taken < self._options.remoted_request_pool:
             self._taken += 1
@@ -68,12 +68,12 @@ class Requests:
             return mine.done()
         except asyncio.CancelledError:
             if mine.done():
-                self._give_slot()
+                self._release_slot()
             raise
         finally:
             mine.cancel()
 
-    def _give_slot(self) -> None:
+    def _release_slot(self) -> None:
         """Passes the slot to the request that waits longest, or frees it."""
         while self._queue:
             waiting = self._queue.popleft()
@@ -82,7 +82,7 @@ class Requests:
                 return
         self._taken -= 1
 
-    async def _ask(
+    async def _send_and_wait(
         self, agent: str, send: Sender, target: str, payload: bytes | None, *, is_udp: bool
     ) -> bytes:
         counter = self._new_counter()

@@ -94,7 +94,7 @@ class BundleTransfers:
         attempts.began_at, attempts.had_to_wait = self._clock.monotonic(), False
         try:
             peer.pace(is_on=True)
-            is_whole = await self._send(peer, attempts, await bundle.read())
+            is_whole = await self._send_bundle(peer, attempts, await bundle.read())
         except GarrisonError as error:
             log.debug("Bundle %s cannot be read now: %s", bundle.md5, error)
             is_whole = False
@@ -106,7 +106,7 @@ class BundleTransfers:
             log.warning("(1246): Unable to send file '%s' to agent ID '%s'.", NAME, identity)
         return is_whole
 
-    async def _send(self, peer: Peer, attempts: _Attempts, data: bytes) -> bool:
+    async def _send_bundle(self, peer: Peer, attempts: _Attempts, data: bytes) -> bool:
         part, peer.session.messages.bundle_part = peer.session.messages.bundle_part, None
         offset = part[1] if part is not None and part[0] == attempts.md5 and part[1] <= len(data) else 0
         name = control.resumed_name(NAME, offset) if offset else NAME

@@ -21,7 +21,9 @@ ANSWER_WITHIN_S = 3.5
 """Time for five attempts of the kernel."""
 
 
-async def agent_answers(ask: Callable[[str, bytes], Coroutine[None, None, bytes]], clock: Clock) -> bool:
+async def is_agent_responsive(
+    ask: Callable[[str, bytes], Coroutine[None, None, bytes]], clock: Clock
+) -> bool:
     """True when the agent answers a request within `ANSWER_WITHIN_S`. `ask` sends a payload to one of its modules."""
     answer = (await first_of(ask("agent", b"getstate"), clock.sleep(ANSWER_WITHIN_S))).result()
     return answer is not None and answer not in FAILURES
@@ -45,12 +47,12 @@ class ConnectionChecks:
         """Starts a check. The task's result is True when the connection was cut; the connection is then ended."""
         task = self._running.get(peer)
         if task is None:
-            task = self._task_set.start(self._check(identity, peer), name=identity)
+            task = self._task_set.start(self._end_if_dead(identity, peer), name=identity)
             self._running[peer] = task
             task.add_done_callback(lambda _: self._running.pop(peer, None))
         return task
 
-    async def _check(self, identity: str, peer: Peer) -> bool:
+    async def _end_if_dead(self, identity: str, peer: Peer) -> bool:
         if await self._is_alive(identity, peer):
             return False
         self._end(identity, peer)
@@ -58,7 +60,9 @@ class ConnectionChecks:
 
     async def _is_alive(self, identity: str, peer: Peer) -> bool:
         asked_at = self._clock.monotonic()
-        if await agent_answers(partial(self._requests.ask, identity, peer.send, is_udp=False), self._clock):
+        if await is_agent_responsive(
+            partial(self._requests.ask, identity, peer.send, is_udp=False), self._clock
+        ):
             return True
         if (rest_s := asked_at + ANSWER_WITHIN_S - self._clock.monotonic()) > 0:
             await self._clock.sleep(rest_s)  # the request failed early, and other signs need their time

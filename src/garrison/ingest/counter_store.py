@@ -37,46 +37,46 @@ class CounterStore:
     def __init__(self, path: Path, *, is_shared: bool = False) -> None:
         self._path = path
         self._is_shared = is_shared
-        self._pair = self._read()
+        self._pair = self._load_counters()
         self._end = self._pair
         self._left = 0
 
     def begin_session(self) -> None:
         """Makes the next pair higher than every pair that another process may have sent to the new agent."""
-        if self._is_shared and self._left and self._read() != self._end:
+        if self._is_shared and self._left and self._load_counters() != self._end:
             self._left = 0
 
     def next(self) -> Counters:
         """The next pair. Reserves a new block on disk when the last one is used up."""
         if self._left == 0:
-            self._claim()
+            self._reserve_block()
         self._left -= 1
         self._pair = self._pair.next()
         return self._pair
 
-    def _read(self) -> Counters:
-        return _read(self._path) or START
+    def _load_counters(self) -> Counters:
+        return _read_counters(self._path) or START
 
-    def _claim(self) -> None:
+    def _reserve_block(self) -> None:
         self._left = BLOCK
         if not self._is_shared:
-            self._end = _after_block(self._pair)
-            _write(self._path, self._end)
+            self._end = _counters_after_block(self._pair)
+            _write_counters(self._path, self._end)
             return
-        with _locked(self._path):
-            self._pair = max(self._pair, self._read())
-            self._end = _after_block(self._pair)
-            _write(self._path, self._end)
+        with _lock_counter_file(self._path):
+            self._pair = max(self._pair, self._load_counters())
+            self._end = _counters_after_block(self._pair)
+            _write_counters(self._path, self._end)
 
 
-def _after_block(pair: Counters) -> Counters:
+def _counters_after_block(pair: Counters) -> Counters:
     """The pair after BLOCK calls of `next`."""
     steps = pair.local + BLOCK - 1
     return Counters((pair.global_ + steps // LOCAL_END) % WRAP, steps % LOCAL_END + 1)
 
 
 @contextlib.contextmanager
-def _locked(path: Path) -> Iterator[None]:
+def _lock_counter_file(path: Path) -> Iterator[None]:
     """Keeps other processes from reserving a block. An error is logged, and the block is reserved without a lock."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -108,9 +108,9 @@ class ReceivedStore:
 
     def last(self, identity: str) -> Counters | None:
         """The agent's last pair; None before its first message."""
-        if self._is_shared and (written := _read(self._folder / identity)) is not None:
+        if self._is_shared and (written := _read_counters(self._folder / identity)) is not None:
             self._pairs[identity] = max(written, self._pairs.get(identity, written))
-        elif identity not in self._pairs and (pair := _read(self._folder / identity)) is not None:
+        elif identity not in self._pairs and (pair := _read_counters(self._folder / identity)) is not None:
             self._pairs[identity] = pair
         return self._pairs.get(identity)
 
@@ -120,7 +120,7 @@ class ReceivedStore:
             self._pairs[identity] = pair
             self._unwritten.add(identity)
 
-    def note_highest(self, identity: str, pair: Counters) -> None:
+    def record_highest(self, identity: str, pair: Counters) -> None:
         """Remembers the pair unless a higher one is known, for example from another process."""
         self.note(identity, max(pair, self._pairs.get(identity, pair)))
 
@@ -140,7 +140,7 @@ class ReceivedStore:
         self._unwritten.difference_update(written)
         for identity in written:
             if (pair := self._pairs.get(identity)) is not None:
-                _write(self._folder / identity, pair)
+                _write_counters(self._folder / identity, pair)
 
 
 class AgentCounters:
@@ -165,12 +165,12 @@ class AgentCounters:
         """Remembers the last pair that came on this connection."""
         session = peer.session
         if session.agent is not None and session.counters is not None:
-            self.note_pair(session.agent.id, session.counters)
+            self.record_counters(session.agent.id, session.counters)
 
-    def note_pair(self, identity: str, pair: Counters) -> None:
+    def record_counters(self, identity: str, pair: Counters) -> None:
         """Remembers a pair that the agent sent here or to another process of this node."""
         if self._store is not None:
-            self._store.note_highest(identity, pair)
+            self._store.record_highest(identity, pair)
 
     def forget(self, identity: str) -> None:
         """Deletes the pair of an agent that was removed."""
@@ -194,7 +194,7 @@ class AgentCounters:
             self._store.flush()
 
 
-def _read(path: Path) -> Counters | None:
+def _read_counters(path: Path) -> Counters | None:
     try:
         return decode_counters(path.read_text("ascii", "replace"))
     except FileNotFoundError:
@@ -203,7 +203,7 @@ def _read(path: Path) -> Counters | None:
         raise StoreError(str(path), error.strerror or str(error)) from error
 
 
-def _write(path: Path, pair: Counters) -> None:
+def _write_counters(path: Path, pair: Counters) -> None:
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o640)

@@ -67,7 +67,7 @@ class AgentHandover:
         self._moved: set[Peer] = set()
         """Connections of agents that were asked to connect elsewhere: they count as disconnected from their end on."""
         self._lingering: OrderedDict[TcpPeer, float] = OrderedDict()
-        self.checks = ConnectionChecks(requests, deps.clock, self._end_cut)
+        self.checks = ConnectionChecks(requests, deps.clock, self._end_dead_connection)
         self.redirected = RedirectedAgents()
         self.reasons: set[str] = set()
         """Reasons why this node takes no agents now."""
@@ -167,7 +167,7 @@ class AgentHandover:
             if peer.session.is_greeted:  # the first message of a handshake must be its answer
                 self.checks.check(identity, peer)
             return False
-        self._free(identity, peer)
+        self._unregister_connection(identity, peer)
         self.end(peer)
         return True
 
@@ -182,7 +182,7 @@ class AgentHandover:
         if peer is None or not peer.session.is_greeted:
             return
         log.warning("Agent '%s' is connected to %s as well: its connection here is ended.", identity, node)
-        self._free(identity, peer)
+        self._unregister_connection(identity, peer)
         self.end(peer)
 
     def agent_changed(self, agent: Agent) -> None:
@@ -202,7 +202,7 @@ class AgentHandover:
         """Frees the place of an agent that was asked to leave: its old connection is only read to the end."""
         holder = self._connections.holder(identity)
         if holder is not None and holder in self._draining:
-            self._free(identity, holder)
+            self._unregister_connection(identity, holder)
 
     # -- one connection -----------------------------------------------------------------------------------------
 
@@ -250,10 +250,10 @@ class AgentHandover:
         if isinstance(peer, TcpPeer):
             self.peers.discard(peer)
             self._lingering.pop(peer, None)
-            self._refuse_debtor(peer)
+            self._refuse_over_budget_agent(peer)
         self.forget(peer)
 
-    def _refuse_debtor(self, peer: TcpPeer) -> None:
+    def _refuse_over_budget_agent(self, peer: TcpPeer) -> None:
         """Refuses an agent until its debt is paid, because the end of a connection processes all its data at once."""
         agent, now = peer.session.agent, self._host.now()
         if agent is not None and (debt_s := self._intake.budgets.debt_s(agent.id, now)) > BURST_S:
@@ -264,10 +264,10 @@ class AgentHandover:
         self._intake.forget(peer)
         self._draining.leave(peer)
         if peer.session.agent is not None:
-            self._free(peer.session.agent.id, peer)
+            self._unregister_connection(peer.session.agent.id, peer)
         self._moved.discard(peer)
 
-    def _free(self, identity: str, peer: Peer) -> None:
+    def _unregister_connection(self, identity: str, peer: Peer) -> None:
         """Frees the agent's place, if `peer` has it."""
         if not self._connections.leave(identity, peer):
             return
@@ -279,10 +279,10 @@ class AgentHandover:
         if self._deps.claims is not None:
             self._deps.claims.left(identity, self._counters.last(identity))
 
-    def _end_cut(self, identity: str, peer: Peer) -> None:
+    def _end_dead_connection(self, identity: str, peer: Peer) -> None:
         """Ends a connection that was cut, so that the agent can connect anew."""
         if self._connections.holder(identity) is peer:
             text = f"The connection of agent '{identity}' from {peer.source} was cut: it may connect anew."
             self._host.log_line(peer.source, logging.INFO, text)
-            self._free(identity, peer)
+            self._unregister_connection(identity, peer)
             self.end(peer)

@@ -116,11 +116,11 @@ class EventIntake:
         envelopes = peer.session.split(data)
         if envelopes and self.receipts is not None:
             self.receipts.keep(peer, envelopes, self._received_at, is_gathered=peer in self._received)
-            self._check_journal()
+            self._pause_if_wal_full()
         self._received.setdefault(peer, []).extend(envelopes)
         self.reads += 1
         self._received_frames += len(envelopes)
-        self._count()
+        self._report_event_total()
         self._received_bytes += len(data)
         if len(self._received) >= MAX_GATHERED or self._received_bytes >= MAX_RECEIVED_BYTES:
             self.process_received()
@@ -129,30 +129,30 @@ class EventIntake:
         """Stores the messages that came before the connection was bound to its agent. Call this just before `bound`."""
         if self.receipts is not None and (envelopes := peer.session.early_envelopes()):
             self.receipts.keep(peer, envelopes, self._host.at())
-            self._check_journal()
+            self._pause_if_wal_full()
             self._schedule_round()
 
     def keep_datagram(self, peer: Peer, envelope: bytes, at: float) -> None:
         """Stores a datagram with an event in the journal."""
-        if self.receipts is not None and not self._drops_datagrams(peer):
+        if self.receipts is not None and not self._should_drop_datagrams(peer):
             self.receipts.keep(peer, [envelope], at)
-            self._check_journal()
+            self._pause_if_wal_full()
 
-    def _drops_datagrams(self, peer: Peer) -> bool:
+    def _should_drop_datagrams(self, peer: Peer) -> bool:
         """True while neither the journal nor the budgets allow another event of this peer over UDP."""
         journal, agent = self._deps.journal, peer.session.agent
         if self._is_journal_full and journal is not None and journal.unreleased_bytes >= MAX_DATAGRAM_BYTES:
             return True
         return self._has_budgets and agent is not None and self.budgets.is_over(agent.id, self._host.now())
 
-    def _check_journal(self) -> None:
+    def _pause_if_wal_full(self) -> None:
         """Stops reading from all agents when the journal has no room. Their data that was read is still processed."""
         journal = self._deps.journal
         if journal is not None and not self._is_journal_full and not journal.has_room():
             self._is_journal_full = True
             for peer in self._peers():
                 if peer.session.is_bound:
-                    self.read_on(peer)
+                    self.resume_reading_if_idle(peer)
             self._task_set.start(self._resume_when_journal_has_room(journal), name="journal room")
 
     async def _resume_when_journal_has_room(self, journal: WriteAheadLog) -> None:
@@ -170,7 +170,7 @@ class EventIntake:
         self._is_journal_full = False
         for peer in sorted(self._peers(), key=lambda peer: peer.last_valid_at):  # the longest wait ends first
             if peer.session.is_bound:
-                self.read_on(peer)
+                self.resume_reading_if_idle(peer)
         if not self._is_full:
             self._on_recovery()
 
@@ -221,7 +221,7 @@ class EventIntake:
             self._turns_since_checkpoint += 1
             if peer not in self.paused and peer not in self._slowed:
                 effects = peer.session.process_backlog(now, at)
-                self._scheduler.spend_step(peer.session.step_messages, peer.session.step_bytes)
+                self._scheduler.spend_messages(peer.session.step_messages, peer.session.step_bytes)
                 self._host.perform(peer, effects)
         # A checkpoint visits every waiting peer. One in each round would take the time that an overloaded node lacks.
         if self._turns_since_checkpoint >= len(self._scheduler):
@@ -231,7 +231,7 @@ class EventIntake:
         if len(self._scheduler):
             self._schedule_round()
 
-    def read_on(self, peer: Peer) -> None:
+    def resume_reading_if_idle(self, peer: Peer) -> None:
         """Reads from the peer, unless its earlier messages are still waiting."""
         is_held_up = self.is_busy(peer) or self.is_unread(peer)
         if is_held_up and not peer.session.awaits_challenge_reply:
@@ -273,39 +273,39 @@ class EventIntake:
 
     # -- budgets ------------------------------------------------------------------------------------------------
 
-    def _spend(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
+    def _charge_budget(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
         """Counts the events, and stops processing the peer's data while it is over a budget."""
         agent, size_bytes = events[0].agent, 0
         for event in events:
             size_bytes += len(event.text) + len(event.location)
         if not (wait_s := self.budgets.spend(agent.id, len(events), size_bytes, self._host.now())):
             return
-        self._note_excess(agent)
+        self._report_budget_excess(agent)
         if not (peer.is_udp or peer in self._slowed or peer.session.closed):
             alarm = self._slowed[peer] = self._deps.clock.alarm(wait_s)
-            alarm.add_done_callback(partial(self._end_wait, peer))
+            alarm.add_done_callback(partial(self._end_budget_wait, peer))
             peer.pause()
 
-    def _note_excess(self, agent: Agent) -> None:
+    def _report_budget_excess(self, agent: Agent) -> None:
         def alert(text: str) -> None:
             log.warning("Agent '%s' (%s) sends more than its budget allows.", agent.name, agent.id)
             self._events.append(AgentEvent(agent, "1", b"wazuh-remoted", text.encode(), self._host.at()))
             self._schedule_round()
 
-        self.budgets.note_excess(agent.id, f"agent {agent.id} ({agent.name})", self._host.now(), alert)
+        self.budgets.record_excess(agent.id, f"agent {agent.id} ({agent.name})", self._host.now(), alert)
 
-    def _end_wait(self, peer: Peer, alarm: asyncio.Future[None]) -> None:
+    def _end_budget_wait(self, peer: Peer, alarm: asyncio.Future[None]) -> None:
         if self._slowed.get(peer) is alarm:
             del self._slowed[peer]
-            self._go_on(peer)
+            self._resume_peer(peer)
 
-    def _go_on(self, peer: Peer) -> None:
+    def _resume_peer(self, peer: Peer) -> None:
         if peer.session.has_backlog:
             self.continue_later(peer)
         else:
-            self.read_on(peer)
+            self.resume_reading_if_idle(peer)
 
-    def lift_budgets(self) -> None:
+    def disable_budgets(self) -> None:
         """Reads all peers at full speed from now on, because the node ends and their data would be lost."""
         self._has_budgets = False
         for alarm in self._slowed.values():
@@ -315,8 +315,8 @@ class EventIntake:
 
     def deliver(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
         """Takes events. Events that came over UDP are dropped beyond MAX_UDP_OVERFLOW_BYTES without room, and as in
-        `_drops_datagrams`."""
-        if peer.is_udp and self._drops_datagrams(peer):
+        `_should_drop_datagrams`."""
+        if peer.is_udp and self._should_drop_datagrams(peer):
             self.dropped_events += len(events)
             return
         if peer.is_udp and self._is_full:
@@ -324,7 +324,7 @@ class EventIntake:
                 self.dropped_events += len(events)
                 return
             self._overflow_bytes += sum(
-                len(each.location) + len(each.text) + EVENT_OVERHEAD_BYTES for each in events
+                len(event.location) + len(event.text) + EVENT_OVERHEAD_BYTES for event in events
             )
             if self._overflow_bytes >= MAX_UDP_OVERFLOW_BYTES:
                 log.warning("Message queue is full (%d). Events may be lost.", self._queue_size)
@@ -333,7 +333,7 @@ class EventIntake:
         self._events += events
         self._senders.add(peer)
         if self._has_budgets:
-            self._spend(peer, events)
+            self._charge_budget(peer, events)
         if len(self._events) >= MAX_GATHERED:
             self.pass_on()
 
@@ -342,7 +342,7 @@ class EventIntake:
         events, self._events = self._events, []
         senders, self._senders = self._senders, set()
         self._passed_on += len(events)
-        self._count()
+        self._report_event_total()
         if not events or self._deps.events.offer(events):
             return
         self.paused |= senders
@@ -359,7 +359,7 @@ class EventIntake:
         if self.receipts is not None:
             self.receipts.checkpoint(self._received, self._slowed, self._host.at())
 
-    def _count(self) -> None:
+    def _report_event_total(self) -> None:
         """Reports the total. A frame that waits counts as one event, because nearly all frames are events."""
         self._deps.count(self._passed_on + len(self._events) + self._received_frames)
 
@@ -377,6 +377,6 @@ class EventIntake:
         self._is_full, self._overflow_bytes = False, 0
         paused, self.paused = self.paused, set()
         for peer in paused:
-            self._go_on(peer)
+            self._resume_peer(peer)
         if not self._is_journal_full:
             self._on_recovery()

@@ -12,7 +12,7 @@ import socket
 
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.core.errors import ConfigError, Diagnostic
-from garrison.core.listener import all_addresses
+from garrison.core.listener import wildcard_address
 from garrison.ingest.tcp_peer import PeerHost, TcpPeer
 from garrison.ingest.udp_peer import UdpPeers
 
@@ -48,7 +48,7 @@ def open_socket(
 
     With `reuse_port` several processes share the port.
     """
-    address = config.local_ip or all_addresses(ipv6=config.ipv6)
+    address = config.local_ip or wildcard_address(ipv6=config.ipv6)
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     sock = socket.socket(family, kind)
     try:
@@ -58,7 +58,7 @@ def open_socket(
         if family == socket.AF_INET6:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         if kind == socket.SOCK_STREAM:
-            _keep_alive(sock, options)
+            _enable_tcp_keepalive(sock, options)
         else:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, UDP_RECEIVE_BYTES)
         sock.bind((address, config.port))
@@ -67,14 +67,14 @@ def open_socket(
         sock.setblocking(False)
     except OSError as error:
         sock.close()
-        found = f"(1206): Unable to Bind port '{config.port}' at {address} due to {error.strerror}"
+        bind_error = f"(1206): Unable to Bind port '{config.port}' at {address} due to {error.strerror}"
         raise ConfigError(
-            [Diagnostic(path="<remote>", line=0, found=found, expected="a free port")]
+            [Diagnostic(path="<remote>", line=0, found=bind_error, expected="a free port")]
         ) from error
     return sock
 
 
-def _keep_alive(sock: socket.socket, options: InternalOptions) -> None:
+def _enable_tcp_keepalive(sock: socket.socket, options: InternalOptions) -> None:
     """Enables TCP keepalive, which all connections inherit, so that the loss of a peer's host is noticed."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, options.remoted_tcp_keepidle_s)

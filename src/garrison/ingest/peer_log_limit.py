@@ -43,7 +43,7 @@ class PeerLogLimit:
 
     def allows(self, source: str, text: str, now: float) -> bool:
         """True when a line that `source` causes may be written; otherwise it is counted."""
-        kind = _kind_of(text)
+        kind = _message_prefix(text)
         written = self._of_kind.get(kind, 0)
         if written < MAX_OF_KIND and self._of_source.allows(host_prefix(source), now):
             if self._of_all.allows("", now):
@@ -65,11 +65,12 @@ class PeerLogLimit:
         self._summarized_at = now
         self._of_kind.clear()
         return [
-            f"{each.count} more lines like this since the last minute: {each.last}" for each in held.values()
+            f"{suppressed.count} more lines like this since the last minute: {suppressed.last}"
+            for suppressed in held.values()
         ]
 
 
-def _kind_of(text: str) -> str:
+def _message_prefix(text: str) -> str:
     """The text of a line before the first name or number, such as `(1408): Invalid ID `."""
-    found = _KIND.match(text)
-    return found[0] if found is not None else ""
+    match = _KIND.match(text)
+    return match[0] if match is not None else ""

@@ -59,7 +59,7 @@ class IntakeReport(Struct, frozen=True):
     problems: tuple[str, ...] = ()
 
 
-def joined_reports(reports: Sequence[IntakeReport]) -> IntakeReport:
+def merge_reports(reports: Sequence[IntakeReport]) -> IntakeReport:
     """One report for several servers."""
     dropped: Counter[str] = Counter()
     for report in reports:

@@ -62,15 +62,15 @@ class EventReceipts:
             if not peer.session.closed
             and (
                 peer in gathered
-                or (peer.session.has_backlog and not (peer in slowed and self._hold(peer, at)))
+                or (peer.session.has_backlog and not (peer in slowed and self._move_to_held_wal(peer, at)))
             )
         }
         self._checkpoints += 1
         position = next(iter(self._unprocessed.values()), self._journal.position)
         held_position = next(iter(self._held.values()), self._journal.held().position) if had_held else 0
-        self._after_written(partial(self._confirm, position, held_position, receipts))
+        self._after_written(partial(self._confirm_checkpoint, position, held_position, receipts))
 
-    def _hold(self, peer: Peer, at: float) -> bool:
+    def _move_to_held_wal(self, peer: Peer, at: float) -> bool:
         """Move the peer's waiting messages to the journal of held data. False when that journal has no room."""
         journal, agent = self._journal.held(), peer.session.agent
         position = journal.position
@@ -81,7 +81,9 @@ class EventReceipts:
         self._held[peer] = position
         return True
 
-    def _confirm(self, position: int, held_position: int, receipts: list[tuple[Peer, bytes]]) -> None:
+    def _confirm_checkpoint(
+        self, position: int, held_position: int, receipts: list[tuple[Peer, bytes]]
+    ) -> None:
         self.confirmed += 1
         self._journal.release(position)
         if held_position:

@@ -63,7 +63,7 @@ class SenderBudgets:
         """The seconds until the sender is within its own budget again."""
         return self._own.wait_s(sender, now)
 
-    def note_excess(self, sender: str, name: str, now: float, alert: Callable[[str], None]) -> None:
+    def record_excess(self, sender: str, name: str, now: float, alert: Callable[[str], None]) -> None:
         """Note that the sender waits or loses events. `alert` gets the text of an event when one is due."""
         self.waits += 1
         if (node_s := self._node.wait_s("", now)) > MIN_WAIT_S:

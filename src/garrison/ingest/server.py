@@ -57,14 +57,14 @@ class AgentServer:
                 await self._tick()
         finally:
             self._handover.reasons.add(ENDING)
-            self.driver.intake.lift_budgets()
+            self.driver.intake.disable_budgets()
             self._handover.end_all()
             await self._handover.read_to_the_end()
             await self._end()
 
     async def _listen(self) -> None:
         await self._port.open(self.driver)
-        protocols = ",".join(each.upper() for each in sorted(self._config.protocols))
+        protocols = ",".join(protocol.upper() for protocol in sorted(self._config.protocols))
         if protocols:  # only one acceptor takes datagrams
             text = "Listening on port %d/%s (secure). Up to %d agents."
             log.info(text, self._config.port, protocols, self.max_agents())

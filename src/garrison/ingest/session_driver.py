@@ -154,15 +154,15 @@ class SessionDriver:
         place = 0
         while place < len(effects):
             effect, place = effects[place], place + 1
-            if answers := self._perform_one(peer, effect):
+            if answers := self._perform_effect(peer, effect):
                 effects[place:place] = answers
         session = peer.session
         if not (session.is_bound or session.closed) and isinstance(peer, TcpPeer):
-            if not self.admission.has_memory(peer, session.held_bytes):
+            if not self.admission.check_memory_limit(peer, session.held_bytes):
                 return
-        self.intake.read_on(peer)
+        self.intake.resume_reading_if_idle(peer)
 
-    def _perform_one(self, peer: Peer, effect: Effect) -> list[Effect]:
+    def _perform_effect(self, peer: Peer, effect: Effect) -> list[Effect]:
         match effect:
             case effects_of.Deliver(events=events):
                 self.intake.deliver(peer, events)
@@ -194,9 +194,9 @@ class SessionDriver:
             case effects_of.KeepaliveReceived():
                 self.reports.keepalive(peer, effect)
             case effects_of.Answered():
-                self._answered(peer, effect)
+                self._handle_agent_response(peer, effect)
             case effects_of.AgentEnded(agent=agent):
-                self._agent_ended(peer, agent)
+                self._handle_agent_shutdown(peer, agent)
             case effects_of.ReleasedElsewhere():
                 self.handover.forget(peer)
             case effects_of.ChannelLogLine(level=level, text=text):
@@ -207,12 +207,12 @@ class SessionDriver:
             case effects_of.RefusedVersion(agent=agent, code=code):
                 self._deps.statuses.record_refusal(agent.id, code)
 
-    def _answered(self, peer: Peer, answer: effects_of.Answered) -> None:
+    def _handle_agent_response(self, peer: Peer, answer: effects_of.Answered) -> None:
         ack = self.requests.take(answer.agent.id, answer.counter, answer.body, is_udp=peer.is_udp)
         if ack is not None:
             peer.send(ack)
 
-    def _agent_ended(self, peer: Peer, agent: Agent) -> None:
+    def _handle_agent_shutdown(self, peer: Peer, agent: Agent) -> None:
         self._deps.statuses.record_shutdown(agent.id, self.reports.session_name(peer))
         text = f"ossec: Agent stopped: '{agent.name}->{agent.ip}'.".encode()
         self.intake.deliver(peer, (AgentEvent(agent, "1", b"wazuh-remoted", text, self.at()),))

@@ -25,8 +25,8 @@ from garrison.ingest.listener import open_socket
 from garrison.ingest.peer_log_limit import PeerLogLimit
 from garrison.ingest.ports import IntakeReport
 from garrison.ingest.sender_budgets import SenderBudgets
-from garrison.ingest.tcp_peer import dropped_datagrams
-from garrison.wire.syslog_frame import MAX_MESSAGE_BYTES, Framing, SyslogStream, messages_of
+from garrison.ingest.tcp_peer import count_dropped_datagrams
+from garrison.wire.syslog_frame import MAX_MESSAGE_BYTES, Framing, SyslogStream, parse_datagram
 
 MAX_CONNECTIONS = 4_096
 
@@ -83,15 +83,19 @@ class Access:
 
     def allows(self, address: str) -> bool:
         """True for an address in an allowed network and in no denied one."""
-        found = ipaddress.ip_address(address)
-        return _holds(self._allowed, found) and not _holds(self._denied, found)
+        parsed_address = ipaddress.ip_address(address)
+        return _is_in_networks(self._allowed, parsed_address) and not _is_in_networks(
+            self._denied, parsed_address
+        )
 
 
-def _holds(networks: Sequence[_Network], address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> bool:
+def _is_in_networks(
+    networks: Sequence[_Network], address: ipaddress.IPv4Address | ipaddress.IPv6Address
+) -> bool:
     return any(network.version == address.version and address in network for network in networks)
 
 
-def plain_address(text: str) -> str:
+def normalize_address(text: str) -> str:
     """The address as events name it: without a zone, and IPv4 addresses never in IPv6 form."""
     address = ipaddress.ip_address(text.partition("%")[0])
     mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
@@ -148,9 +152,9 @@ class SyslogServer:
         loop = asyncio.get_running_loop()
         server: asyncio.Server | None = None
         try:
-            if (sock := self._open("tcp", socket.SOCK_STREAM)) is not None:
+            if (sock := self._open_protocol_socket("tcp", socket.SOCK_STREAM)) is not None:
                 server = await loop.create_server(lambda: _Peer(self), sock=sock)
-            self._datagrams = self._open("udp", socket.SOCK_DGRAM)
+            self._datagrams = self._open_protocol_socket("udp", socket.SOCK_DGRAM)
             if self._datagrams is not None:
                 loop.add_reader(self._datagrams.fileno(), self._read_datagrams)
             words = ",".join(word.upper() for word in sorted(self._config.protocols - self._unopened))
@@ -171,7 +175,7 @@ class SyslogServer:
                 peer.close()
             await self._task_set.end()
 
-    def _open(self, protocol: str, kind: socket.SocketKind) -> socket.socket | None:
+    def _open_protocol_socket(self, protocol: str, kind: socket.SocketKind) -> socket.socket | None:
         """The socket of a configured protocol. One of two default protocols may belong to another program."""
         if protocol not in self._config.protocols:
             return None
@@ -188,7 +192,7 @@ class SyslogServer:
         """Reads the data that was sent before the stop. A sender that never stops is cut off after some time."""
         self._is_ending = True
         for peer in list(self._peers):
-            peer.end_wait()
+            peer.end_budget_wait()
             peer.half_close()
         for _ in range(MAX_CHECKS_AT_END):
             if self._read_datagrams() and not self._peers:
@@ -233,7 +237,7 @@ class SyslogServer:
     def _count_losses(self) -> None:
         """Reads the kernel's count of lost datagrams."""
         if self._datagrams is not None:
-            self.lost_datagrams = max(self.lost_datagrams, dropped_datagrams(self._datagrams))
+            self.lost_datagrams = max(self.lost_datagrams, count_dropped_datagrams(self._datagrams))
 
     # -- TCP and UDP
 
@@ -241,12 +245,12 @@ class SyslogServer:
         """True when `address` may send. Refusals are logged within limits."""
         if self._access.allows(address):
             return True
-        self._say(
+        self._log_rate_limited(
             address, f"(1213): Message from '{address}' not allowed. Syslog is not accepted from there."
         )
         return False
 
-    def _say(self, address: str, text: str) -> None:
+    def _log_rate_limited(self, address: str, text: str) -> None:
         """Logs a line that the sender caused, within limits."""
         if self._peer_log_limit.allows(address, text, self._clock.monotonic()):
             log.warning("%s", text)
@@ -273,10 +277,10 @@ class SyslogServer:
             log.warning("Syslog sender %s sends more than its budget allows.", sender)
             self.deliver(sender, [text.encode()])
 
-        self._budgets.note_excess(sender, f"syslog sender {sender}", now, alert)
+        self._budgets.record_excess(sender, f"syslog sender {sender}", now, alert)
         return wait_s
 
-    def note_framing(self, sender: str, framing: Framing) -> None:
+    def log_framing_once(self, sender: str, framing: Framing) -> None:
         """Logs the delimiter of a sender's messages once."""
         if (sender, framing) in self._framings:
             return
@@ -316,10 +320,10 @@ class SyslogServer:
             except OSError as error:
                 log.debug("A syslog datagram could not be read: %s", error)
                 return True
-            address = plain_address(sender[0])
+            address = normalize_address(sender[0])
             if not self.admits(address):
                 continue
-            lines = messages_of(raw)
+            lines = parse_datagram(raw)
             if not self._is_ending and self._budgets.is_over(address, self._clock.monotonic()):
                 self._over_budget += len(lines)
             else:
@@ -335,7 +339,9 @@ class SyslogServer:
             return False
         if len(self._peers) >= MAX_CONNECTIONS or self._of_source[address] >= MAX_OF_SOURCE:
             self._refused += 1
-            self._say(address, f"Connection of syslog sender '{address}' refused: too many are open.")
+            self._log_rate_limited(
+                address, f"Connection of syslog sender '{address}' refused: too many are open."
+            )
             return False
         self._peers.add(peer)
         self._of_source[address] += 1
@@ -372,7 +378,7 @@ class _Peer(asyncio.Protocol):
         # A node runs on uvloop, whose transports are no subclass of asyncio.Transport.
         self._transport = cast(asyncio.Transport, transport)
         name = transport.get_extra_info("peername")
-        self._address = plain_address(name[0]) if name else ""
+        self._address = normalize_address(name[0]) if name else ""
         if not name or not self._server.enter(self, self._address):
             self._transport.abort()
         elif self._server.is_full:
@@ -380,51 +386,51 @@ class _Peer(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         lines = self._stream.feed(data)
-        self._deliver(lines)
+        self._deliver_lines(lines)
         if wait_s := self._server.spend(self._address, lines):
             self._wait = self._server.alarm(wait_s)
-            self._wait.add_done_callback(lambda _: self.end_wait())
+            self._wait.add_done_callback(lambda _: self.end_budget_wait())
             self.pause()
-        self._watch_silence()
+        self._start_silence_timer()
 
-    def _watch_silence(self) -> None:
+    def _start_silence_timer(self) -> None:
         """Starts the time for the end of a message. It does not run while this node stops the sender in a line."""
         if self._silence is not None:
             self._silence.cancel()
             self._silence = None
         if self._stream.is_waiting and self._transport is not None and self._transport.is_reading():
             self._silence = self._server.alarm(SILENCE_S)
-            self._silence.add_done_callback(self._end_silence)
+            self._silence.add_done_callback(self._flush_after_silence)
 
-    def end_wait(self) -> None:
+    def end_budget_wait(self) -> None:
         """Ends the wait for the budget."""
         if self._wait is not None:
             self._wait = None
             self.resume()
 
-    def _end_silence(self, alarm: asyncio.Future[None]) -> None:
+    def _flush_after_silence(self, alarm: asyncio.Future[None]) -> None:
         if not alarm.cancelled():
-            self._deliver(self._stream.pause())
+            self._deliver_lines(self._stream.pause())
 
-    def _deliver(self, lines: Sequence[bytes]) -> None:
+    def _deliver_lines(self, lines: Sequence[bytes]) -> None:
         self._server.cut_messages += self._stream.cut
         self._stream.cut = 0
         if self._stream.framing is not None and self._stream.framing is not self._framing:
             self._framing = self._stream.framing
-            self._server.note_framing(self._address, self._framing)
+            self._server.log_framing_once(self._address, self._framing)
         self._server.deliver(self._address, lines)
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self._silence is not None:
             self._silence.cancel()
-        self._deliver(self._stream.end())
+        self._deliver_lines(self._stream.end())
         self._server.leave(self, self._address)
 
     def pause(self) -> None:
         """Stops reading."""
         if self._transport is not None and not self._transport.is_closing():
             self._transport.pause_reading()
-            self._watch_silence()
+            self._start_silence_timer()
 
     def resume(self) -> None:
         """Reads again, unless the node has no room or the sender is over its budget."""
@@ -432,7 +438,7 @@ class _Peer(asyncio.Protocol):
             return
         if self._transport is not None and not self._transport.is_closing():
             self._transport.resume_reading()
-            self._watch_silence()
+            self._start_silence_timer()
 
     def half_close(self) -> None:
         """Ends our direction of the stream. The sender's data is still read."""

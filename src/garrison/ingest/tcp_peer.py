@@ -21,7 +21,7 @@ from garrison.ingest.protocol.session import ChannelSession
 from garrison.wire import agent_message
 from garrison.wire.address import normalize_source
 from garrison.wire.agent_frame import encode_frame
-from garrison.wire.agent_message import seal
+from garrison.wire.agent_message import seal_envelope
 from garrison.wire.counters import Counters
 from garrison.wire.health_check import FRAMED_PING
 from garrison.wire.proxy_header import HeaderReader
@@ -33,7 +33,7 @@ SO_MEMINFO, MEMINFO_BYTES, MEMINFO_DROPS = 55, 36, 8
 """A Linux socket option that Python does not name. It returns nine numbers; the last one counts lost datagrams."""
 
 
-def dropped_datagrams(opened: socket.socket) -> int:
+def count_dropped_datagrams(opened: socket.socket) -> int:
     """Number of datagrams that found the socket's buffer full; 0 where the system cannot tell."""
     if sys.platform != "linux" or opened.fileno() < 0:
         return 0
@@ -166,12 +166,12 @@ class PeerHost(Protocol):
         ...
 
 
-def sealed(host: PeerHost, peer: Peer, message: bytes) -> bytes | None:
+def encrypt_message(host: PeerHost, peer: Peer, message: bytes) -> bytes | None:
     """The encrypted envelope of a message, with the agent's own cipher; None for a message that is too long."""
     numbers, random = host.seal_numbers()
     session = peer.session
     try:
-        return seal(message, session.key, session.method, numbers, random, level=6)
+        return seal_envelope(message, session.key, session.method, numbers, random, level=6)
     except PeerError as error:
         host.log_line(
             peer.source, logging.ERROR, f"(1217): Error creating encrypted message: {error.reason}."
@@ -237,7 +237,7 @@ class TcpPeer(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         if self._header is not None:
-            rest = self._after_header(data)
+            rest = self._strip_proxy_header(data)
             if rest is None:
                 return
             data = rest
@@ -276,24 +276,24 @@ class TcpPeer(asyncio.Protocol):
             host = self._host
             host.perform(self, self.session.receive(data, host.now(), host.at()))
 
-    def _after_header(self, data: bytes) -> bytes | None:
+    def _strip_proxy_header(self, data: bytes) -> bytes | None:
         assert self._header is not None
         try:
-            found = self._header.feed(data, self.source)
+            parsed = self._header.feed(data, self.source)
         except PeerError as error:
             text = f"Connection of balancer {self.source} closed: {error.reason}"
             self._host.log_line(self.source, logging.WARNING, text)
             self.close()
             return None
-        if found is None:
+        if parsed is None:
             return None
-        self.source, rest = found
+        self.source, rest = parsed
         self._header = None
         self._is_behind_balancer = True
         self.session = ChannelSession(self._host.rules, self.source, self.number)
         return rest
 
-    def _finish(self) -> None:
+    def _process_remaining_data(self) -> None:
         """Processes the remaining data of a bound agent at once, because its connection ends.
 
         Processing may close the connection; the rest is then dropped.
@@ -307,7 +307,7 @@ class TcpPeer(asyncio.Protocol):
             host.perform(self, session.process_backlog(host.now(), host.at()))
 
     def connection_lost(self, error: Exception | None) -> None:
-        self._finish()
+        self._process_remaining_data()
         self.session.closed = True
         self._host.lost(self)
         self._transport = None
@@ -349,7 +349,7 @@ class TcpPeer(asyncio.Protocol):
                 self.source, logging.WARNING, "Package dropped. Could not append data into buffer."
             )
             return False
-        envelope = sealed(self._host, self, message)
+        envelope = encrypt_message(self._host, self, message)
         if envelope is None:
             return False
         transport.write(encode_frame(envelope))
@@ -375,7 +375,7 @@ class TcpPeer(asyncio.Protocol):
         return not any(unacknowledged)
 
     def close(self) -> None:
-        self._finish()
+        self._process_remaining_data()
         self.session.closed = True
         transport = self._transport
         if transport is None or transport.is_closing():

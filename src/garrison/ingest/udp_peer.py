@@ -17,9 +17,9 @@ from typing import Any, NamedTuple
 
 from garrison.core.errors import PeerError
 from garrison.ingest.protocol.effects import Deliver
-from garrison.ingest.protocol.foreign_protocols import hint
+from garrison.ingest.protocol.foreign_protocols import describe_foreign_protocol
 from garrison.ingest.protocol.session import ChannelSession
-from garrison.ingest.tcp_peer import PeerHost, dropped_datagrams, sealed
+from garrison.ingest.tcp_peer import PeerHost, count_dropped_datagrams, encrypt_message
 from garrison.wire import agent_message
 from garrison.wire.address import normalize_source
 from garrison.wire.agent_message import ById, OpenFailure
@@ -61,7 +61,7 @@ class Route(NamedTuple):
     local: _Ancillary
 
 
-def _answer_source(received: _Ancillary) -> _Ancillary:
+def _reply_source_ancillary(received: _Ancillary) -> _Ancillary:
     """The ancillary data that makes a datagram's destination the source of its answer. Routing chooses the interface."""
     for level, kind, data in received:
         if (level, kind) == (socket.IPPROTO_IP, IP_PKTINFO):
@@ -105,7 +105,7 @@ class UdpPeer:
     def last_valid_at(self) -> float:
         return self.session.last_valid_at
 
-    def answer_by(self, route: Route) -> None:
+    def set_reply_route(self, route: Route) -> None:
         """Sends all further messages this way."""
         self.route = route
         if route.address[1] not in self.ports:
@@ -121,7 +121,7 @@ class UdpPeer:
     def send(self, message: bytes) -> bool:
         if self.session.closed:
             return False
-        envelope = sealed(self._host, self, message)
+        envelope = encrypt_message(self._host, self, message)
         return envelope is not None and self._table.send(envelope, self.route)
 
     def send_clear(self, data: bytes) -> None:
@@ -164,24 +164,24 @@ class UdpPeers:
             opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
         else:
             opened.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
-        self._loop.add_reader(opened.fileno(), self._read, MAX_READ_AT_ONCE)
+        self._loop.add_reader(opened.fileno(), self._read_datagrams, MAX_READ_AT_ONCE)
 
     def __len__(self) -> int:
         return len(self._peers) + len(self._unidentified)
 
-    def _read(self, max_count: int) -> None:
+    def _read_datagrams(self, max_count: int) -> None:
         for _ in range(max_count):
             try:
                 data, ancillary, _, address = self._socket.recvmsg(1 << 16, socket.CMSG_SPACE(20))
             except OSError:  # none is left, or the socket was closed meanwhile
                 return
-            self.receive(data, Route(address, _answer_source(ancillary)))
+            self.receive(data, Route(address, _reply_source_ancillary(ancillary)))
 
     def receive(self, data: bytes, route: Route) -> None:
         """Passes one datagram to the session of its agent."""
         host = self._host
         try:
-            source, data = self._strip_header(data, route.address)
+            source, data = self._strip_proxy_header(data, route.address)
         except PeerError as error:
             sender = normalize_source(route.address[0])
             host.dropped["refused_datagrams"] += 1
@@ -192,17 +192,17 @@ class UdpPeers:
         if data.startswith(agent_message.PING):
             self.send(agent_message.PONG, route)
             return
-        peer = self._peer_for(data, source, route)
+        peer = self._find_or_create_peer(data, source, route)
         now, at, counters_before = host.now(), host.at(), peer.session.counters
         effects = peer.session.take([data], now, at)
         if peer.session.counters is not counters_before:  # decrypted, so forged datagrams divert no answer
-            peer.answer_by(route)
+            peer.set_reply_route(route)
         if effects and isinstance(effects[0], Deliver):
             host.intake.keep_datagram(peer, data, at)
         host.perform(peer, effects)
-        self._keep(peer, now)
+        self._track_peer(peer, now)
 
-    def _strip_header(self, data: bytes, address: tuple[Any, ...]) -> tuple[str | None, bytes]:
+    def _strip_proxy_header(self, data: bytes, address: tuple[Any, ...]) -> tuple[str | None, bytes]:
         """The agent's address if a trusted balancer has named it, and the data without a PROXY header."""
         if not has_header(data):
             if (source := self._proxied.get(address)) is not None:
@@ -210,7 +210,7 @@ class UdpPeers:
             return source, data
         sender = normalize_source(address[0])
         if not self._host.trusts_proxy(sender):
-            raise PeerError(hint(data))
+            raise PeerError(describe_foreign_protocol(data))
         parts = HeaderReader().feed(data, sender)
         if parts is None:
             raise PeerError("incomplete PROXY protocol header")
@@ -220,10 +220,10 @@ class UdpPeers:
             self._proxied.popitem(last=False)
         return parts
 
-    def _peer_for(self, envelope: bytes, source: str | None, route: Route) -> UdpPeer:
+    def _find_or_create_peer(self, envelope: bytes, source: str | None, route: Route) -> UdpPeer:
         sender, port = route.address[:2]
         try:
-            kind = agent_message.classify(envelope)
+            kind = agent_message.classify_envelope(envelope)
         except OpenFailure:
             kind = None  # the session logs it
         key = sender, f"!{kind.id}" if isinstance(kind, ById) else source or ""
@@ -235,7 +235,7 @@ class UdpPeers:
             return peers[0]
         return UdpPeer(self._host, self, key, source or normalize_source(sender), route)
 
-    def _keep(self, peer: UdpPeer, now: float) -> None:
+    def _track_peer(self, peer: UdpPeer, now: float) -> None:
         """Puts the peer into the table that fits its session, or forgets it."""
         session, key = peer.session, peer.key
         if session.is_bound and not session.closed:
@@ -246,17 +246,17 @@ class UdpPeers:
                 self._peers.move_to_end(key)
         elif session.is_waiting and not session.closed:
             if (former := self._unidentified.get(key, peer)) is not peer:
-                self._retire(former, now)
+                self._retire_unidentified(former, now)
             self._unidentified[key] = peer
             if len(self._unidentified) > MAX_UNIDENTIFIED_UDP:
-                self._retire(next(iter(self._unidentified.values())), now)
+                self._retire_unidentified(next(iter(self._unidentified.values())), now)
         else:
             self.forget(peer)
 
-    def _retire(self, peer: UdpPeer, now: float) -> None:
+    def _retire_unidentified(self, peer: UdpPeer, now: float) -> None:
         """Takes a peer out of the table of unidentified ones. It is closed unless it was bound meanwhile."""
         if peer.session.is_bound:
-            self._keep(peer, now)
+            self._track_peer(peer, now)
         else:
             peer.close()
             self._host.lost(peer)
@@ -271,7 +271,7 @@ class UdpPeers:
         """Forgets agents that were silent for `UDP_IDLE_S`, and reports datagrams that the kernel dropped."""
         self._count_kernel_drops()
         for peer in [peer for peer in self._unidentified.values() if not peer.session.is_waiting]:
-            self._keep(peer, now)
+            self._track_peer(peer, now)
         while self._peers:
             peer = next(iter(self._peers.values()))
             if now - peer.last_valid_at < UDP_IDLE_S:
@@ -280,7 +280,7 @@ class UdpPeers:
             self._host.lost(peer)
 
     def _count_kernel_drops(self) -> None:
-        if (lost := dropped_datagrams(self._socket) - self._dropped) > 0:
+        if (lost := count_dropped_datagrams(self._socket) - self._dropped) > 0:
             self._dropped += lost
             self._host.dropped["agent_datagrams"] += lost
             text = f"{lost} datagrams of agents were lost, because they came faster than they were read. Use TCP."
@@ -299,7 +299,7 @@ class UdpPeers:
             return False
         self._unsent.append((data, route))
         if len(self._unsent) == 1 and not self._write():
-            self._loop.add_writer(self._socket.fileno(), self._write_rest)
+            self._loop.add_writer(self._socket.fileno(), self._on_writable)
         return True
 
     def _write(self) -> bool:
@@ -317,7 +317,7 @@ class UdpPeers:
             self._unsent.popleft()
         return True
 
-    def _write_rest(self) -> None:
+    def _on_writable(self) -> None:
         if self._write():
             self._loop.remove_writer(self._socket.fileno())
 
@@ -327,7 +327,7 @@ class UdpPeers:
             self._write()
             # A connected socket refuses all other senders, so that agents notice the end with their next datagram.
             self._socket.connect(self._socket.getsockname())
-        self._read(MAX_LAST_DATAGRAMS)
+        self._read_datagrams(MAX_LAST_DATAGRAMS)
         self._count_kernel_drops()
         self._loop.remove_reader(self._socket.fileno())
         self._loop.remove_writer(self._socket.fileno())

@@ -79,8 +79,8 @@ def journal_folder(home: Home, mode: int) -> Path:
 
 def check_owner(folder: Path) -> None:
     """Raise `OSError` unless the folder is ours, because every user can create names in shared memory."""
-    found = folder.lstat()
-    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid():
+    folder_stat = folder.lstat()
+    if not stat.S_ISDIR(folder_stat.st_mode) or folder_stat.st_uid != os.geteuid():
         raise PermissionError(f"{folder} is no folder of this user")
 
 
@@ -134,16 +134,16 @@ class WriteAheadLog:
             try:
                 if abs(at - self._checked_at) >= CHECK_EVERY_S:
                     self._checked_at = at
-                    self._forget_deleted()
+                    self._handle_deleted_segment()
                 if self.position >= self._full_at and not self._begin_segment():
                     return False
                 if os.write(self._descriptor, record) < len(record):
                     raise OSError("No space left on device")
                 break
             except OSError as error:
-                self._fail(error)  # the next turn takes another folder, or finds none
+                self._handle_write_error(error)  # the next turn takes another folder, or finds none
         if self._syncs and self._syncing is None:
-            self._syncing = start(self._sync(self.position), name="journal")
+            self._syncing = start(self._sync_segments(self.position), name="journal")
         self.position += len(record)
         return True
 
@@ -168,14 +168,14 @@ class WriteAheadLog:
         try:
             return self._descriptor >= 0 or self._begin_segment()
         except OSError as error:
-            self._fail(error)
+            self._handle_write_error(error)
             return self._is_writable()
 
-    def _forget_deleted(self) -> None:
+    def _handle_deleted_segment(self) -> None:
         if self._descriptor >= 0 and not os.fstat(self._descriptor).st_nlink:
             text = "Another program deleted the event journal in %s. Check RemoveIPC in logind.conf."
             log.warning(text, self._folder)
-            self._close()
+            self._close_segment()
             self._segments.clear()
 
     def _begin_segment(self) -> bool:
@@ -184,7 +184,7 @@ class WriteAheadLog:
         folder = next((folder for folder in self._folders if now >= self._retry_at.get(folder, now)), None)
         if folder is None:
             return False
-        self._close()
+        self._close_segment()
         self._folder = folder
         self._delete_released()
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -219,7 +219,7 @@ class WriteAheadLog:
             else:
                 _write_header(self._segments[0].path, header)
         except OSError as error:
-            self._fail(error)
+            self._handle_write_error(error)
 
     def _delete_released(self) -> None:
         segments = self._segments
@@ -228,21 +228,21 @@ class WriteAheadLog:
                 return
             segments.popleft().path.unlink(missing_ok=True)
 
-    async def _sync(self, synced: int) -> None:
+    async def _sync_segments(self, synced: int) -> None:
         try:
             while synced < self.position:
                 await self._clock.sleep(SYNC_EVERY_S)
-                older = [each.path for each in self._segments if each.begin < synced]
-                new = [each.path for each in self._segments if each.begin >= synced]
+                older = [segment.path for segment in self._segments if segment.begin < synced]
+                new = [segment.path for segment in self._segments if segment.begin >= synced]
                 synced = self.position
                 await asyncio.to_thread(_sync_files, older[-1:] + new, self._folder if new else None)
         except OSError as error:
-            self._fail(error)
+            self._handle_write_error(error)
         finally:
             self._syncing = None
 
-    def _fail(self, error: OSError) -> None:
-        self._close()
+    def _handle_write_error(self, error: OSError) -> None:
+        self._close_segment()
         self._retry_at[self._folder] = self._clock.monotonic() + RETRY_S
         if self._folder == self._folders[-1]:
             state = "its event journal is not written, so it reads no events"
@@ -252,7 +252,7 @@ class WriteAheadLog:
             log.error("The event journal cannot be written in %s: %s", self._folder, error.strerror or error)
         self.problem = f"{state}: {self._folder}: {error.strerror or error}"
 
-    def _close(self) -> None:
+    def _close_segment(self) -> None:
         descriptor, self._descriptor, self._full_at = self._descriptor, -1, 0
         if descriptor >= 0:
             os.close(descriptor)
@@ -264,10 +264,10 @@ class WriteAheadLog:
         if self._syncing is not None:
             self._syncing.cancel()
         try:
-            self._close()
+            self._close_segment()
             self._delete_released()
         except OSError as error:
-            self._fail(error)
+            self._handle_write_error(error)
 
 
 class LeftSegment:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import partial
 
 from garrison.cluster.control.connected_agents import ConnectedAgents
-from garrison.cluster.control.first_groups import first_groups
+from garrison.cluster.control.first_groups import choose_initial_groups
 from garrison.cluster.control.master_proxy import MasterProxy
-from garrison.cluster.keys.worker_claims import may_take
+from garrison.cluster.keys.worker_claims import may_claim_agent
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.presence import Presence
@@ -15,7 +15,7 @@ from garrison.core.clock import Clock
 from garrison.core.tasks import Stop, TaskSet
 from garrison.filesync.merge import DEFAULT_GROUP
 from garrison.filesync.sync import SharedFiles
-from garrison.ingest.connection_checks import agent_answers
+from garrison.ingest.connection_checks import is_agent_responsive
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
@@ -71,7 +71,7 @@ class AgentCoordinator:
 
     async def may_take(self, identity: str) -> bool:
         """Return False while another live node has a fresh connection of the agent."""
-        return await may_take(
+        return await may_claim_agent(
             identity, self._status_table, self._link, self._restricted_nodes, self._presence.is_live
         )
 
@@ -104,7 +104,7 @@ class AgentCoordinator:
             return (DEFAULT_GROUP,)
         used = (agent.groups for agent in self._registry.agents())
         known = [*((group,) for group in self._shared.groups()), *used]
-        return first_groups(merged_sum, known, self._shared.bundle)
+        return choose_initial_groups(merged_sum, known, self._shared.bundle)
 
     def agent_changed(self, agent: Agent) -> None:
         """Apply a changed registration to the agent's connection and status."""
@@ -126,16 +126,22 @@ class AgentCoordinator:
         if self._status_table.has_served(after.id):
             own = before if before is not None and before.node == self._link.node_name else None
             self._contested.add(after.id)
-            self._conflicts.start(self._settle(self.agents, after.id, own), name=after.id)
+            self._conflicts.start(self._resolve_conflict(self.agents, after.id, own), name=after.id)
 
-    async def _settle(self, agents: ConnectedAgents, identity: str, own: AgentStatus | None) -> None:
+    async def _resolve_conflict(
+        self, agents: ConnectedAgents, identity: str, own: AgentStatus | None
+    ) -> None:
         """Keep the agent if it answers here and the other node releases it; else close its connection here.
 
         The other node's report may be late: it was written after an outage of the engine, or after that node thawed.
         """
         ask = partial(agents.send_request, identity)
         try:
-            if own is not None and await agent_answers(ask, self._clock) and await self.may_take(identity):
+            if (
+                own is not None
+                and await is_agent_responsive(ask, self._clock)
+                and await self.may_take(identity)
+            ):
                 self._status_table.reclaim(own)
             elif (status := self._status_table.get(identity)) and status.node != self._link.node_name:
                 agents.served_elsewhere(identity, status.node)

@@ -28,7 +28,7 @@ from garrison.processes.analyzer.ruleset import AnalyzerRuleset
 from garrison.registry.statuses.store import AgentStatusTable
 
 
-def context_of(config: ManagerConfig, host_name: str, status_table: AgentStatusTable) -> Context:
+def make_alert_context(config: ManagerConfig, host_name: str, status_table: AgentStatusTable) -> Context:
     """Return the facts about this node and its agents that alerts contain."""
 
     def address_of(identity: str) -> str | None:
@@ -44,19 +44,19 @@ def context_of(config: ManagerConfig, host_name: str, status_table: AgentStatusT
 
 def read_ruleset(home: Home) -> Source:
     """Return the ruleset of the current files, for tests of rules before a reload."""
-    return _ruleset_of(home, load_manager(home).config)
+    return _load_configured_ruleset(home, load_manager(home).config)
 
 
 def ruleset_errors(home: Home, config: ManagerConfig) -> tuple[str, ...]:
     """Return the errors of the ruleset that `config` names. Blocking."""
     try:
-        compile_program(_ruleset_of(home, config))
+        compile_program(_load_configured_ruleset(home, config))
     except RuleError as error:
         return tuple(str(fault) for fault in error.faults if not fault.is_warning)
     return ()
 
 
-def _ruleset_of(home: Home, config: ManagerConfig) -> Source:
+def _load_configured_ruleset(home: Home, config: ManagerConfig) -> Source:
     timeframe_s = config.internal.analysisd_default_timeframe_s
     return load_ruleset(config.ruleset, config.alerts, home.root, timeframe_s=timeframe_s)
 
@@ -89,7 +89,7 @@ class Analysis:
             self.ruleset_reloader, self.pipeline = process.ruleset, process.events
             return
         ruleset_reloader = RulesetReloader(home, config, host_name)
-        facts = context_of(config, host_name, status_table)
+        facts = make_alert_context(config, host_name, status_table)
         outputs = AlertSink(home.logs, sink_plan(config), facts, clock, unwritten=home.unwritten_alerts)
         self._rule_orders = RuleOrders(config, outputs.line_of, listeners.on_response, clock)
         pipeline = EventPipeline(

@@ -143,7 +143,7 @@ class Node:
             self.audit,
             DriftCommands(deps, pushed, entropy, self.config_reload.unapplied),
             StatusCommands(deps, clock, self.status.report),
-            NetworkCommands(deps, duties.present_placement, data.cluster_keys.credentials.files),
+            NetworkCommands(deps, duties.current_placement, data.cluster_keys.credentials.files),
             MemberCommands(deps, duties.membership),
             self.recovery,
             RotationCommands(deps, data.cluster_keys, data.restricted_nodes, clock, entropy),
@@ -163,9 +163,11 @@ class Node:
         from garrison.api.backend.service import ApiDependencies, ApiPart
 
         def make_console(application: Application, settings: ApiSettings) -> ConsoleServer:
-            from garrison.node.console import console_server
+            from garrison.node.console import make_console_server
 
-            return console_server(application, settings, context.node_name, context.clock, context.entropy)
+            return make_console_server(
+                application, settings, context.node_name, context.clock, context.entropy
+            )
 
         deps = ApiDependencies(
             analysis=events.wals,

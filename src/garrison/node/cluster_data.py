@@ -7,7 +7,7 @@ from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.keys.cluster_keys import ClusterKeys
 from garrison.cluster.keys.worker_claims import WorkerClaims
 from garrison.cluster.network.own_entry import announced_address
-from garrison.cluster.network.placement import placement_of
+from garrison.cluster.network.placement import resolve_placement
 from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import Dispatcher
@@ -33,7 +33,7 @@ class ClusterData:
     def __init__(self, context: NodeContext) -> None:
         self._context = context
         config, home, clock, entropy = context.config, context.home, context.clock, context.entropy
-        self.placement = placement_of(config, home, entropy)
+        self.placement = resolve_placement(config, home, entropy)
         self.cluster_keys = ClusterKeys(home, self.placement, entropy, lambda: self.engine)
         self.engine: NatsServer | None = make_engine(
             config, home, self.placement, self.cluster_keys.credentials, clock, entropy

@@ -8,10 +8,10 @@ from functools import partial
 
 from garrison.cluster.admission.plan import AdmissionLimits
 from garrison.cluster.admission.service import Admission
-from garrison.cluster.balance.commands import order_move
+from garrison.cluster.balance.commands import move_agents_off_node
 from garrison.cluster.balance.load_report import LoadReport
 from garrison.cluster.balance.service import Balancer, BalancerDependencies
-from garrison.cluster.drain.commands import neighbors
+from garrison.cluster.drain.commands import list_neighbors
 from garrison.cluster.drain.service import Draining
 from garrison.cluster.joining.origin_store import choose_engine_data
 from garrison.cluster.joining.plan import Place, count_members
@@ -19,7 +19,7 @@ from garrison.cluster.joining.renaming import Renaming
 from garrison.cluster.joining.service import Joining, JoiningDependencies
 from garrison.cluster.members.service import Membership, MembershipDependencies, store_nodes
 from garrison.cluster.network.own_entry_watch import OwnEntryWatch
-from garrison.cluster.network.placement import Placement, placement_of
+from garrison.cluster.network.placement import Placement, resolve_placement
 from garrison.cluster.settings.service import PushedConfig
 from garrison.cluster.status.agent_watch import AgentWatch
 from garrison.cluster.status.old_agents import OldAgents
@@ -52,7 +52,7 @@ class ClusterDuties:
             agents,
             clock,
             node_of=data.coordinator.other_node_of,
-            neighbors=lambda: neighbors(data.presence.nodes(), data.drains.all(), context.node_name),
+            neighbors=lambda: list_neighbors(data.presence.nodes(), data.drains.all(), context.node_name),
             set_draining=self.admission.set_draining
             if self.admission is not None
             else lambda is_draining: None,
@@ -63,7 +63,7 @@ class ClusterDuties:
         data.registry.sync.is_loss_expected = data.shared.is_loss_expected = self.joining.is_founding
         self.own_entry = OwnEntryWatch(
             data.placement,
-            lambda: placement_of(context.config, home, context.entropy),
+            lambda: resolve_placement(context.config, home, context.entropy),
             clock,
             context.restart,
         )
@@ -95,7 +95,7 @@ class ClusterDuties:
             emit=pipeline.emit_internal_event,
         )
 
-    def present_placement(self) -> Placement:
+    def current_placement(self) -> Placement:
         """Return the placement with the members and the node's address as they are now."""
         placement, members = self.own_entry.placement, self.membership.current()
         own = placement.own if placement.own in members else None
@@ -130,9 +130,9 @@ class ClusterDuties:
             cluster_keys=data.cluster_keys,
             peers=EnginePeers(context.node_name, context.clock, context.entropy, context.home.engine),
         )
-        return Membership(deps, data.placement.members, context.clock, self._use_members)
+        return Membership(deps, data.placement.members, context.clock, self._apply_members)
 
-    async def _use_members(self, wanted: tuple[str, ...]) -> None:
+    async def _apply_members(self, wanted: tuple[str, ...]) -> None:
         """Apply a new list of members to the connection, the engine and `etc/ossec.conf`."""
         context, data = self._context, self._data
         addresses, own = data.placement.engine_addresses(wanted)
@@ -197,6 +197,6 @@ class ClusterDuties:
             status_table=data.status_table,
             members=self.membership.current,
             is_connected=data.link.is_connected,
-            order=partial(order_move, data.link, events.agents),
+            order=partial(move_agents_off_node, data.link, events.agents),
         )
         return Balancer(self._context.config.cluster.balance, deps, self._context.clock)

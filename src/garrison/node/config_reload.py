@@ -10,13 +10,13 @@ from garrison.cluster.rpc.nodes import ReloadOutcome
 from garrison.cluster.settings.service import PushedConfig
 from garrison.config.model import ManagerConfig
 from garrison.config.reader import load_manager
-from garrison.config.sections.reading import unrepaired
+from garrison.config.sections.reading import find_new_tolerated_errors
 from garrison.core.errors import ConfigError, GarrisonError
 from garrison.node.cluster_data import ClusterData
 from garrison.node.context import NodeContext
 from garrison.node.event_path import EventPath
 from garrison.outputs.service import OutputSet
-from garrison.pipeline.response_sender import table_of
+from garrison.pipeline.response_sender import encode_ar_conf
 
 log = logging.getLogger(__name__)
 
@@ -49,25 +49,25 @@ class ConfigReload:
         self._events = events
         self._outputs = outputs
         self._loaded = context.loaded
-        self.pushed = PushedConfig(data.link, context.home, context.clock, self._apply_pushed)
+        self.pushed = PushedConfig(data.link, context.home, context.clock, self._apply_pushed_config)
 
     @property
     def in_use(self) -> ManagerConfig:
         """The configuration whose ruleset, alerts and active responses are in use."""
         return self._loaded.config
 
-    def _changed(self, config: ManagerConfig) -> list[str]:
+    def _changed_sections(self, config: ManagerConfig) -> list[str]:
         """Return the sections that differ from the node's configuration at its start."""
         return [name for name in SECTIONS if getattr(config, name) != getattr(self._context.config, name)]
 
     async def reload(self) -> ReloadOutcome:
         """Apply the changed files."""
         loaded = await asyncio.to_thread(load_manager, self._context.home)
-        if errors := unrepaired(loaded.warnings, self._loaded.warnings):
+        if errors := find_new_tolerated_errors(loaded.warnings, self._loaded.warnings):
             raise ConfigError(errors)
         self._loaded = loaded
-        changed = self._changed(loaded.config)
-        reloaded = self._use_responses(loaded.config)
+        changed = self._changed_sections(loaded.config)
+        reloaded = self._apply_active_responses(loaded.config)
         if await self._events.analysis.ruleset_reloader.reload(loaded.config):
             reloaded.append("ruleset")
         if await self._outputs.use(loaded.config.outputs):
@@ -79,15 +79,15 @@ class ConfigReload:
             faults=list(self._events.analysis.ruleset_reloader.faults),
         )
 
-    def _use_responses(self, config: ManagerConfig) -> list[str]:
+    def _apply_active_responses(self, config: ManagerConfig) -> list[str]:
         """Apply the active responses, even when the ruleset has faults; return the changed sections."""
         self._events.analysis.use_responses(config)
         self._events.responding.use(config.responding)
-        table = table_of(config.responding)
+        table = encode_ar_conf(config.responding)
         is_new, self._data.shared.response_table = self._data.shared.response_table != table, table
         return ["active-response"] if is_new else []
 
-    async def _apply_pushed(self) -> str:
+    async def _apply_pushed_config(self) -> str:
         """Reload after a new pushed configuration; return the new fault of the ruleset, or an empty text."""
         reloader = self._events.analysis.ruleset_reloader
         former = reloader.fault
@@ -107,7 +107,7 @@ class ConfigReload:
             return [f"the files have faults, a restart would fail: {str(error).splitlines()[0][:300]}"]
         texts = [
             f"<{SHOWN_NAMES.get(name, name)}> needs a restart"
-            for name in self._changed(config)
+            for name in self._changed_sections(config)
             if name not in RELOADED
         ]
         texts += [

@@ -44,7 +44,7 @@ class OwnApi:
         )
 
 
-def console_server(
+def make_console_server(
     application: Application, settings: ApiSettings, node: str, clock: Clock, entropy: Entropy
 ) -> ConsoleServer:
     """Return the console for `api.yaml`, on the API's hosts unless it names others."""

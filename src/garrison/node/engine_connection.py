@@ -11,7 +11,7 @@ from garrison.config.model import ManagerConfig
 from garrison.coordination.client import EngineLink
 from garrison.coordination.gateway.client import GatewayLink
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.coordination.nats.conf import EngineSettings, inbox_of, replicas
+from garrison.coordination.nats.conf import EngineSettings, inbox_subject, replicas
 from garrison.coordination.nats.program import find_server
 from garrison.coordination.nats.server import NatsServer
 from garrison.core import version
@@ -60,7 +60,7 @@ def make_link(
         replicas=replicas(placement.members),
         clock=clock,
         entropy=entropy,
-        inbox=inbox_of(name) if is_issued else None,
+        inbox=inbox_subject(name) if is_issued else None,
         own=own,
     )
 

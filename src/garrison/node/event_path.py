@@ -23,13 +23,13 @@ from garrison.node.context import NodeContext
 from garrison.pipeline.event_batch import Event
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER, EventCounts, KillLoss
 from garrison.pipeline.listeners import AnalysisListeners
-from garrison.pipeline.response_sender import ResponseSender, table_of
+from garrison.pipeline.response_sender import ResponseSender, encode_ar_conf
 from garrison.pipeline.wal_replay import NodeWals
 from garrison.processes.acceptor.client import AcceptorPool
 from garrison.processes.limits import plan_processes
 from garrison.processes.limits_reader import read_limits
 from garrison.wire import node_probe
-from garrison.wire.event_line import agent_in
+from garrison.wire.event_line import extract_agent_id
 from garrison.wire.response_order import REFUSAL_LOCATION
 
 
@@ -86,11 +86,11 @@ class EventPath:
     def _follow_cluster_data(self) -> None:
         data, responding = self._data, self._context.config.responding
         self.responding.use(responding)
-        data.shared.response_table = table_of(responding)
+        data.shared.response_table = encode_ar_conf(responding)
         data.shared.on_change(self._shared_file_changed)
         data.registry.on_change(lambda agent: self.hosts.remove(agent.id) if agent.removed else None)
         if data.gateway is not None:
-            data.gateway.take_host_states = self.hosts.take_restricted
+            data.gateway.take_host_states = self.hosts.append_from_restricted_node
         data.coordinator.agents = self.agents
         data.coordinator.follow_changes()
         if self.analysis.process is not None:
@@ -203,7 +203,7 @@ class EventPath:
     def _pass_to_host_states(self, events: Iterable[Event]) -> None:
         """Also notes the responses that agents refused."""
         for event in events:
-            if event[0] in QUEUES and (agent := agent_in(event[1])):
+            if event[0] in QUEUES and (agent := extract_agent_id(event[1])):
                 self.hosts.take(agent, event[0], event[2], event[3])
-            elif event[1].endswith(REFUSAL_LOCATION) and (agent := agent_in(event[1])):
-                self.responding.note_refusal(agent, event[2])
+            elif event[1].endswith(REFUSAL_LOCATION) and (agent := extract_agent_id(event[1])):
+                self.responding.record_refusal_event(agent, event[2])

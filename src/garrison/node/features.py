@@ -12,10 +12,10 @@ from garrison.history.keeper import HistoryKeeper
 from garrison.history.rehearsal.cluster_jobs import ClusterJobs
 from garrison.history.rehearsal.node_jobs import NodeJobs
 from garrison.history.rehearsal.orders import JobOrder, ProcessOrder
-from garrison.history.search.cluster_client import deletions_of, down_text
+from garrison.history.search.cluster_client import deletions_of, describe_down_node
 from garrison.history.search.rpc_server import AlertSearch, SearchedNodes
 from garrison.hosts.schema import agent_number
-from garrison.node.analysis import context_of, read_ruleset
+from garrison.node.analysis import make_alert_context, read_ruleset
 from garrison.node.cluster_data import ClusterData
 from garrison.node.context import NodeContext
 from garrison.node.event_path import EventPath
@@ -24,7 +24,7 @@ from garrison.outputs.states.ports import StateSources
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
-from garrison.vulnerabilities.exports import state_document
+from garrison.vulnerabilities.exports import to_state_document
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
 from garrison.vulnerabilities.rpc import FindingFilter, ListFindings
 from garrison.vulnerabilities.service import VulnerabilityService
@@ -75,7 +75,9 @@ class Features:
 
     def _searched_nodes(self) -> SearchedNodes:
         live, absent = self._data.presence.nodes(), self._data.known_nodes.absent()
-        missing = {node.name: down_text(node.name, node.history_since, node.left_at) for node in absent}
+        missing = {
+            node.name: describe_down_node(node.name, node.history_since, node.left_at) for node in absent
+        }
         return SearchedNodes([node.name for node in live], missing, deletions_of(live))
 
     def _node_names(self) -> list[str]:
@@ -97,7 +99,7 @@ class Features:
         context, config = self._context, self._context.config
         if not config.rule_test.enabled:
             return None
-        alert_context = context_of(config, context.host_name, self._data.status_table)
+        alert_context = make_alert_context(config, context.host_name, self._data.status_table)
         sessions = LogTestSessions(config.rule_test, context.host_name.encode(), alert_context)
         path, read = context.home.logtest_socket, partial(read_ruleset, context.home)
         return LogTestServer(path, sessions, read, context.clock, context.entropy)
@@ -123,7 +125,7 @@ class Features:
             page = await self.vulnerabilities.ask(
                 ListFindings(FindingFilter(agents=[agent_number(identity)]))
             )
-            return map(state_document, page.items)
+            return map(to_state_document, page.items)
 
         cluster = context.config.cluster
         return StateSources(

@@ -30,29 +30,29 @@ def claim_formats(home: Home, ours: Mapping[str, int] = version.DATA_FORMATS) ->
     """Record that this release writes the home's data. `StoreError` when it cannot read some; nothing changes then."""
     path = home.queue / "formats.json"
     try:
-        found = decode(path.read_bytes(), HomeFormats)
+        stored = decode(path.read_bytes(), HomeFormats)
     except FileNotFoundError:
-        found = HomeFormats("0.2.0", dict.fromkeys(ours, 1) if home.registry_view.exists() else {})
+        stored = HomeFormats("0.2.0", dict.fromkeys(ours, 1) if home.registry_view.exists() else {})
     except OSError as error:
         raise StoreError(str(path), str(error.strerror)) from error
     except PeerError as error:
         raise StoreError(str(path), f"{error.reason}; delete it if no newer release ran here") from error
     for name, number in ours.items():
-        if (written := found.formats.get(name, number)) not in (number - 1, number):
+        if (written := stored.formats.get(name, number)) not in (number - 1, number):
             remedy = (
                 "install that release again" if written > number else "upgrade one minor release at a time"
             )
             raise StoreError(
                 str(path),
-                f"Garrison {found.release} wrote '{name}' in format {written}, "
+                f"Garrison {stored.release} wrote '{name}' in format {written}, "
                 f"and {version.GARRISON} uses format {number}: {remedy}",
             )
-    claimed = HomeFormats(version.GARRISON, {**found.formats, **ours})
-    if claimed != found or not path.exists():
+    claimed = HomeFormats(version.GARRISON, {**stored.formats, **ours})
+    if claimed != stored or not path.exists():
         try:
             write_atomic(path, encode(claimed))
         except StoreError as error:
-            if any(found.formats.get(name, number) != number for name, number in ours.items()):
+            if any(stored.formats.get(name, number) != number for name, number in ours.items()):
                 raise
             # No version changes, so a full disk need not stop the start.
             log.warning("The versions of the data are not recorded: %s", error)

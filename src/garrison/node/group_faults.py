@@ -43,10 +43,10 @@ class GroupFaults:
 
     async def check(self) -> None:
         """Check the files that changed since the last check."""
-        self._known = await asyncio.to_thread(self._look) if self._is_master() else {}
+        self._known = await asyncio.to_thread(self._scan_config_files) if self._is_master() else {}
 
-    def _look(self) -> dict[Path, tuple[tuple[int, int, int], str]]:
-        found, rules = {}, load_command_rules(self._home.root)
+    def _scan_config_files(self) -> dict[Path, tuple[tuple[int, int, int], str]]:
+        checked_files, rules = {}, load_command_rules(self._home.root)
         for path in sorted(self._home.shared.glob("*/agent.conf")):
             try:
                 status = os.stat(path)
@@ -55,13 +55,13 @@ class GroupFaults:
             signature = (status.st_ino, status.st_size, status.st_mtime_ns)
             known = self._known.get(path)
             if known is None or known[0] != signature:
-                known = (signature, self._fault(path, rules))
+                known = (signature, self._validate_file(path, rules))
                 if known[1]:
                     log.error("%s", known[1])
-            found[path] = known
-        return found
+            checked_files[path] = known
+        return checked_files
 
-    def _fault(self, path: Path, rules: Mapping[str, Any]) -> str:
+    def _validate_file(self, path: Path, rules: Mapping[str, Any]) -> str:
         shown = str(path.relative_to(self._home.root))
         try:
             agent_conf.check(load_text(path), shown, rules)

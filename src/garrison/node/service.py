@@ -12,15 +12,15 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Protocol
 
-from garrison.cluster.joining.origin_store import finish_leaving
+from garrison.cluster.joining.origin_store import move_former_cluster_data
 from garrison.config.home import Home
 from garrison.config.memory_names_store import renew_memory_names
 from garrison.config.reader import load_manager
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import GarrisonError
-from garrison.core.garbage import collect_rarely
-from garrison.core.systemd import UnitState, reporting
+from garrison.core.garbage import reduce_gc_frequency
+from garrison.core.systemd import UnitState, reporting_to_systemd
 from garrison.core.tasks import Stop, TaskSet, every, first_of, pause
 from garrison.node.assemble import Node
 from garrison.node.formats_store import claim_formats
@@ -58,12 +58,12 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     """Run the node until it is stopped. Return the exit status: 0, RESTART, or 1 after a fault."""
     try:
         claim_formats(home)
-        finish_leaving(home)  # before the configuration, which includes the pushed one
+        move_former_cluster_data(home)  # before the configuration, which includes the pushed one
         loaded = load_manager(home)
         renew_memory_names(home, entropy)
         node = Node(home, loaded, clock, entropy)
     except GarrisonError as error:
-        return _failed(error)
+        return _report_fatal_error(error)
     for warning in loaded.warnings:
         log.warning("%s", warning)
     log.info(
@@ -82,10 +82,10 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     _listen_to_signals(node.context.stop)
     began = clock.monotonic()
     try:
-        async with reporting(clock, lambda: unit_state(node, clock.monotonic() - began)):
+        async with reporting_to_systemd(clock, lambda: unit_state(node, clock.monotonic() - began)):
             await _run_parts(node, clock)
     except GarrisonError as error:
-        return _failed(error)
+        return _report_fatal_error(error)
     node.events.analysis.end()
     node.events.counts.end()
     node.events.wals.end(has_all_events=node.events.is_handed_on())
@@ -113,7 +113,7 @@ def unit_state(node: Node, uptime_s: float) -> UnitState:
     return UnitState(True, f"Running; the master is {master or 'away'}")
 
 
-def _failed(error: GarrisonError) -> int:
+def _report_fatal_error(error: GarrisonError) -> int:
     for line in str(error).splitlines():
         log.critical("%s", line)
         print(line, file=sys.stderr)
@@ -154,7 +154,7 @@ class _Level:
 
 async def _run_parts(node: Node, clock: Clock) -> None:
     """Start the parts from the engine to the ports, wait for the end, and stop them in the opposite order."""
-    collect_rarely()
+    reduce_gc_frequency()
     failed: list[GarrisonError] = []
     engine, data, services = (_Level(name, node, failed) for name in ("engine", "data", "services"))
     if node.data.engine is not None:
@@ -165,13 +165,13 @@ async def _run_parts(node: Node, clock: Clock) -> None:
     )  # before the first alert, so that a new output misses none
     stores = _start_stores(node, data, clock)
     ports = [services.vital(node.control, "control")]
-    await _until_known(node, clock)
+    await _wait_for_cluster_data(node, clock)
     await node.duties.joining.step()  # a renamed node that is drained keeps its port closed
-    await node.backup.take_waiting(node.context.stop)
+    await node.backup.import_pending_agents(node.context.stop)
     if not node.context.stop.is_set():
         stores.append(data.keep(node.events.hosts.run, "host states"))
         ports += await _start_services(node, services, clock)
-        await _until_open(node, clock)
+        await _wait_until_ready(node, clock)
     await node.context.stop.wait()
     await node.data.shared.finish()
     node.events.analysis.outputs.accept_remaining()
@@ -262,7 +262,7 @@ async def _start_services(node: Node, level: _Level, clock: Clock) -> list[async
     return ports + [level.vital(server, name) for name, server in servers.items() if server is not None]
 
 
-async def _until_known(node: Node, clock: Clock) -> None:
+async def _wait_for_cluster_data(node: Node, clock: Clock) -> None:
     """Wait until the data of the cluster is loaded. Without a master, go on with the local copy."""
     began = clock.monotonic()
     deadline = began + READY_WITHIN_S
@@ -276,18 +276,18 @@ async def _until_known(node: Node, clock: Clock) -> None:
         has_master = bool(node.data.link.is_connected() and node.data.lease.holder())
         if all(event.is_set() for event in caught_up) and has_master:
             return
-        if starts_alone(node.data.registry.has_view, has_master, clock.monotonic() - began):
+        if should_start_without_master(node.data.registry.has_view, has_master, clock.monotonic() - began):
             log.warning("The cluster has no master: this node starts with the agents that it knew before")
             return
         await pause(clock, 0.05, node.context.stop)
 
 
-def starts_alone(has_view: bool, has_master: bool, waited_s: float) -> bool:
+def should_start_without_master(has_view: bool, has_master: bool, waited_s: float) -> bool:
     """Return True when a node that knows agents has waited long enough for a master."""
     return has_view and not has_master and waited_s > ALONE_AFTER_S
 
 
-async def _until_open(node: Node, clock: Clock) -> None:
+async def _wait_until_ready(node: Node, clock: Clock) -> None:
     """Wait for the ports, and until a new engine has this node's data. The node is ready then."""
     deadline = clock.monotonic() + READY_WITHIN_S
     while not node.context.stop.is_set():

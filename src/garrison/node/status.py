@@ -16,7 +16,7 @@ from garrison.cluster.status.report import NodeReport
 from garrison.core import version
 from garrison.core.garbage import ConnectionWaves, freeze
 from garrison.core.log import lost_log_lines
-from garrison.ingest.ports import IntakeReport, joined_reports
+from garrison.ingest.ports import IntakeReport, merge_reports
 from garrison.node.cluster_data import ClusterData
 from garrison.node.cluster_duties import ClusterDuties
 from garrison.node.config_reload import ConfigReload
@@ -25,7 +25,7 @@ from garrison.node.event_path import EventPath
 from garrison.node.features import Features
 from garrison.node.supervised_parts import SupervisedParts
 from garrison.pipeline.event_counts_store import REPORTED
-from garrison.registry.statuses.model import by_state
+from garrison.registry.statuses.model import count_by_state
 
 
 class NodeStatus:
@@ -62,7 +62,7 @@ class NodeStatus:
     def is_open(self) -> bool:
         """Return True when all configured ports are open."""
         ports = [syslog.listening for syslog in self._events.syslog if syslog.will_listen]
-        if self._events.agents is not None and not self._closed():
+        if self._events.agents is not None and not self._admission_closed_reasons():
             ports.append(self._events.agents.listening)
         if self._events.enrollment is not None:
             ports.append(self._events.enrollment.listening)
@@ -70,10 +70,10 @@ class NodeStatus:
             ports.append(self._events.analysis.process.opened)
         return all(port.is_set() for port in ports)
 
-    def _closed(self) -> tuple[Reason, ...]:
+    def _admission_closed_reasons(self) -> tuple[Reason, ...]:
         return self._duties.admission.reasons() if self._duties.admission is not None else ()
 
-    def _connected(self) -> int:
+    def _count_connected_agents(self) -> int:
         return self._events.agents.connected() if self._events.agents is not None else 0
 
     async def sample(self) -> None:
@@ -81,7 +81,7 @@ class NodeStatus:
         counted_twice = (
             self._events.acceptor_pool.events.replayed if self._events.acceptor_pool is not None else 0
         )
-        self._events.counts.note(REPORTED, self._lost_events() + counted_twice)
+        self._events.counts.note(REPORTED, self._count_lost_events() + counted_twice)
         if (kept := self._data.registry.kept()) != self._data.presence.node_info().kept_agents:
             self._data.presence.change(kept_agents=kept)
         self._data.presence.change(
@@ -94,24 +94,24 @@ class NodeStatus:
         self._alerts_per_s = self._alert_rate.feed(
             self._events.analysis.pipeline.alerts, self._context.clock.monotonic()
         )
-        self._losses.problems(self._intake().dropped, self._context.clock.monotonic())
+        self._losses.problems(self._make_intake_report().dropped, self._context.clock.monotonic())
         at = self._context.clock.now().timestamp()
         if self.history.is_due(at):
-            self.history.note(self._reading(), at)
-        self.history.note_alerts(self._events.analysis.outputs.counts())
+            self.history.note(self._make_history_reading(), at)
+        self.history.record_alerts(self._events.analysis.outputs.counts())
         if (
             self._context.is_ready
             and self._events.agents is not None
-            and self._waves.is_over(self._connected())
+            and self._waves.is_over(self._count_connected_agents())
         ):
             freeze()
 
-    def _lost_events(self) -> int:
+    def _count_lost_events(self) -> int:
         """Return the events that were lost with child processes since the node's start."""
         children = (self._events.acceptor_pool, self._events.analysis.process)
         return sum(child.lost_events for child in children if child is not None)
 
-    def _intake(self) -> IntakeReport:
+    def _make_intake_report(self) -> IntakeReport:
         """Return the losses and problems of all ports that take events, and the node's other losses."""
         others = {
             "journal_messages": self._events.wals.skipped,
@@ -119,16 +119,16 @@ class NodeStatus:
             "log_lines": lost_log_lines(),
         }
         agents = self._events.agents.report() if self._events.agents is not None else IntakeReport()
-        return joined_reports(
+        return merge_reports(
             [agents, *(server.report() for server in self._events.syslog), IntakeReport(others)]
         )
 
-    def _reading(self) -> HistoryReading:
+    def _make_history_reading(self) -> HistoryReading:
         return HistoryReading(
             events=self._events.analysis.pipeline.received,
             alerts=self._events.analysis.outputs.counts(),
-            agents=self._connected(),
-            states=by_state(self._data.status_table.all(), self._data.registry.count()),
+            agents=self._count_connected_agents(),
+            states=count_by_state(self._data.status_table.all(), self._data.registry.count()),
         )
 
     def report(self) -> NodeReport:
@@ -169,7 +169,11 @@ class NodeStatus:
     def status(self) -> OwnStatus:
         """Return whether each part runs, the counters since the start, and the problems."""
         agents, analysis = self._events.agents, self._events.analysis
-        alarms, processes, intake = self._alarms(), self._process_rows(), self._intake()
+        alarms, processes, intake = (
+            self._critical_problems(),
+            self._child_process_statuses(),
+            self._make_intake_report(),
+        )
         losses = self._losses.problems(intake.dropped, self._context.clock.monotonic())
         return OwnStatus(
             node=self._context.node_name,
@@ -179,12 +183,12 @@ class NodeStatus:
             if self._data.registry.has_view or self._data.lease.holder()
             else self._duties.membership.current(),
             engine="connected" if self._data.link.is_connected() else "away",
-            open=not self._closed(),
-            closed=[reason.value for reason in self._closed()],
-            parts=[PartStatus(name, is_up) for name, is_up in self._running().items()],
+            open=not self._admission_closed_reasons(),
+            closed=[reason.value for reason in self._admission_closed_reasons()],
+            parts=[PartStatus(name, is_up) for name, is_up in self._daemon_states().items()],
             problems=[
                 *alarms,
-                *self._problems(processes),
+                *self._noncritical_problems(processes),
                 *intake.problems,
                 *losses,
                 *self._config_reload.unread_sources(),
@@ -197,7 +201,7 @@ class NodeStatus:
             ],
             refusal=self.refusal(),
             start_fault=self.start_fault(),
-            agents=self._connected(),
+            agents=self._count_connected_agents(),
             max_agents=agents.max_agents() if agents is not None else 0,
             waiting=agents.waiting() if agents is not None else 0,
             delayed=agents.delayed() if agents is not None else 0,
@@ -215,16 +219,16 @@ class NodeStatus:
             host_drops=self._events.hosts.dropped() | self._features.vulnerabilities.dropped(),
             processes=processes,
             outputs=self._features.outputs.statuses(),
-            lost=self._lost_events() + self._events.kill_loss.events,
+            lost=self._count_lost_events() + self._events.kill_loss.events,
             dropped=intake.dropped,
             budget_waits=intake.waits,
         )
 
-    def _running(self) -> dict[str, bool]:
+    def _daemon_states(self) -> dict[str, bool]:
         """Return whether each daemon of 4.x, as tools name them, has its counterpart running here."""
         analysis = self._events.analysis
         has_port = self._events.agents is not None and (
-            self._events.agents.listening.is_set() or bool(self._closed())
+            self._events.agents.listening.is_set() or bool(self._admission_closed_reasons())
         )
         running = {
             "wazuh-clusterd": self._data.link.is_connected(),
@@ -240,7 +244,7 @@ class NodeStatus:
             del running["wazuh-authd"]
         return running
 
-    def _alarms(self) -> list[str]:
+    def _critical_problems(self) -> list[str]:
         """Return the problems that are critical: the engine lost data that this node still has."""
         if self._duties.joining.is_founding():
             return []
@@ -250,14 +254,14 @@ class NodeStatus:
             if text
         ]
 
-    def _problems(self, processes: list[ProcessStatus]) -> list[str]:
+    def _noncritical_problems(self, processes: list[ProcessStatus]) -> list[str]:
         """Return all other problems, each as "fault: remedy"."""
         waiting = self._events.agents.waiting() if self._events.agents is not None else 0
         faults = [
             self._events.analysis.ruleset_reloader.fault,
             *self._events.analysis.ruleset_reloader.problems(self._context.clock.now().timestamp()),
             self._events.analysis.outputs.reason(),
-            *(f"no agents are taken: {reason.value}" for reason in self._closed()),
+            *(f"no agents are taken: {reason.value}" for reason in self._admission_closed_reasons()),
             f"{waiting} agents wait for admission (garrison.admission_rate)" if waiting else "",
             self.refusal() or self._duties.own_entry.placement.doubt,
             self._duties.joining.problem,
@@ -287,7 +291,7 @@ class NodeStatus:
 
     def refusal(self) -> str:
         """Return why the cluster rejects this node. For a member with a wrong key, only its own engine knows it."""
-        if doubt := self._member_doubt():
+        if doubt := self._membership_problem():
             return doubt
         if (
             self._data.engine is None
@@ -300,9 +304,9 @@ class NodeStatus:
 
     def start_fault(self) -> str:
         """Return why the node does not count as started. With a master it does its work, also without its engine."""
-        return "" if self._data.lease.holder() else self._member_doubt()
+        return "" if self._data.lease.holder() else self._membership_problem()
 
-    def _member_doubt(self) -> str:
+    def _membership_problem(self) -> str:
         """Return the doubt about the own entry on a former member, or on a new candidate that finds no cluster."""
         doubt, is_new = (
             self._duties.own_entry.placement.doubt,
@@ -320,7 +324,7 @@ class NodeStatus:
             )
         return ""
 
-    def _process_rows(self) -> list[ProcessStatus]:
+    def _child_process_statuses(self) -> list[ProcessStatus]:
         """Return one row for each child process."""
         rows = self._events.acceptor_pool.rows() if self._events.acceptor_pool is not None else []
         process = self._events.analysis.process

@@ -20,9 +20,9 @@ class SupervisedParts:
 
     async def keep(self, duty: Callable[[Stop], Awaitable[object]], stop: Stop, name: str) -> None:
         """Run `duty(stop)` until it returns; restart it after each failure."""
-        await keep_running(self._clock, duty, stop, name=name, on_failure=self._note)
+        await keep_running(self._clock, duty, stop, name=name, on_failure=self._record_failure)
 
-    def _note(self, name: str, error: Exception) -> None:
+    def _record_failure(self, name: str, error: Exception) -> None:
         self._failures[name] = (self._clock.monotonic(), type(error).__name__)
 
     def problems(self) -> list[str]:

@@ -13,12 +13,12 @@ from garrison.alerts.json_text import encode_json
 from garrison.analysis.patterns.osmatch import compile_match
 from garrison.config.outputs.model import OutputFilter
 from garrison.history.search.hints import field_hint
-from garrison.history.search.lines import alert_of
-from garrison.history.search.match import agent_of, level_of, record_test
+from garrison.history.search.lines import parse_alert_line
+from garrison.history.search.match import agent_of, build_record_predicate, level_of
 from garrison.history.search.values import texts_of
 from garrison.query.checks import parse_record_query
-from garrison.query.former import former_condition, has_new_meaning, is_evaluable
-from garrison.query.syntax import Condition, QueryError, clauses
+from garrison.query.former import has_new_meaning, is_evaluable, parse_legacy_query
+from garrison.query.syntax import Condition, QueryError, iter_clauses
 
 _COMPLIANCE = ("pci_dss", "cis", "gdpr", "gpg13", "hipaa", "nist_800_53", "tsc")
 TEST_OFFSET = -1
@@ -57,7 +57,11 @@ class OutgoingAlert:
     @property
     def groups(self) -> list[str]:
         """The groups as the rule names them, with those for compliance."""
-        more = [f"{name}_{each}" for name in _COMPLIANCE for each in texts_of(self.fields, f"rule.{name}")]
+        more = [
+            f"{name}_{requirement}"
+            for name in _COMPLIANCE
+            for requirement in texts_of(self.fields, f"rule.{name}")
+        ]
         return texts_of(self.fields, "rule.groups") + more
 
     @property
@@ -65,7 +69,7 @@ class OutgoingAlert:
         """The id of the rule; for a Sigma alert, those of all its rules."""
         match self.fields:
             case {"rule": {"sigma": list(matches)}}:
-                return [text for each in matches for text in texts_of(each, "id")]
+                return [text for sigma_match in matches for text in texts_of(sigma_match, "id")]
         return texts_of(self.fields, "rule.id")
 
     @property
@@ -88,7 +92,7 @@ def decode_alert(line: bytes, identity: str, offset: int) -> OutgoingAlert | Non
             fields = orjson.loads(line)
             text = orjson.dumps(fields)
         except (ValueError, TypeError):
-            fields = alert_of(line.decode("utf-8", "replace").encode())
+            fields = parse_alert_line(line.decode("utf-8", "replace").encode())
             fields = orjson.loads(encode_json(fields).decode("utf-8", "replace"))
             text = orjson.dumps(fields)
         if "event_id" in fields:  # the same on each node that got the event
@@ -98,7 +102,7 @@ def decode_alert(line: bytes, identity: str, offset: int) -> OutgoingAlert | Non
         return None
 
 
-def trial_alert(output: str, node_name: str, host_name: str, at: datetime) -> OutgoingAlert:
+def make_test_alert(output: str, node_name: str, host_name: str, at: datetime) -> OutgoingAlert:
     """Return the alert of `garrison outputs test`; `at` is in the zone of the node."""
     fields = {
         "timestamp": f"{at:%Y-%m-%dT%H:%M:%S}.{at.microsecond // 1000:03d}{at:%z}",
@@ -131,13 +135,15 @@ class QueryTest:
             condition = parse_record_query(query)
             self.has_new_meaning = has_new_meaning(query, condition)
         except QueryError as error:
-            former = former_condition(query)
+            former = parse_legacy_query(query)
             condition = former if former is not None and is_evaluable(former) else None
             effect = "alerts wait" if condition is None else "it is read as in release 0.3.0"
             self.problem = f"its <query> is invalid, so {effect} until you correct it ({error})"
         self.is_usable = condition is not None
-        self._matches = record_test(condition) if condition else lambda fields: True
-        self._unseen = list(dict.fromkeys(clause.field for clause in clauses(condition))) if condition else []
+        self._matches = build_record_predicate(condition) if condition else lambda fields: True
+        self._unseen = (
+            list(dict.fromkeys(clause.field for clause in iter_clauses(condition))) if condition else []
+        )
         self._tested = 0
 
     def __call__(self, alert: OutgoingAlert) -> bool:
@@ -155,7 +161,7 @@ class QueryTest:
         return field_hint(self._unseen[0], f"the {self._tested} alerts that its query has tested")
 
 
-def filter_tests(wanted: OutputFilter) -> list[AlertTest]:
+def make_filter_predicates(wanted: OutputFilter) -> list[AlertTest]:
     """Return the tests that an alert must pass, the cheap ones first."""
     tests: list[AlertTest] = []
     if wanted.min_level:
@@ -163,19 +169,25 @@ def filter_tests(wanted: OutputFilter) -> list[AlertTest]:
     if wanted.needs_mail_flag:
         tests.append(lambda alert: alert.text("rule.mail") == "true")
     if wanted.rule_ids:
-        tests.append(lambda alert: any(each in wanted.rule_ids for each in alert.rule_ids))
+        tests.append(lambda alert: any(rule_id in wanted.rule_ids for rule_id in alert.rule_ids))
     if wanted.group_names:
         tests.append(lambda alert: not wanted.group_names.isdisjoint(alert.groups))
     if wanted.group_pattern:
-        tests.append(_any_of(wanted.group_pattern, lambda alert: [*(g := alert.groups), ",".join(g) + ","]))
+        tests.append(
+            _make_match_predicate(
+                wanted.group_pattern, lambda alert: [*(g := alert.groups), ",".join(g) + ","]
+            )
+        )
     if wanted.location:
-        tests.append(_any_of(wanted.location, lambda alert: [alert.text("location"), alert.origin]))
+        tests.append(
+            _make_match_predicate(wanted.location, lambda alert: [alert.text("location"), alert.origin])
+        )
     if wanted.query:
         tests.append(QueryTest(wanted.query))
     return tests
 
 
-def _any_of(pattern: str, spellings: Callable[[OutgoingAlert], list[str]]) -> AlertTest:
+def _make_match_predicate(pattern: str, spellings: Callable[[OutgoingAlert], list[str]]) -> AlertTest:
     """Return a test for an OS_Match on any of several texts. With `!` in front, none of them may match."""
     match = compile_match(pattern.encode())
     combine = all if match.is_negated else any

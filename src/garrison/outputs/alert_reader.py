@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from garrison.alerts.closing_store import names_by_month
 from garrison.alerts.rotation import ALERTS_JSON, COMPRESSED, DayFile
 from garrison.core.errors import StoreError
-from garrison.history.search.days import touched_files
+from garrison.history.search.days import find_day_files
 from garrison.outputs.cursor import FileMark, OutputCursor
 
 log = logging.getLogger(__name__)
@@ -43,37 +43,44 @@ class FollowedFiles:
 
     def current(self) -> int:
         """Return the inode of the file that the node writes to; 0 if there is none."""
-        return _inode(self._logs / ALERTS_JSON.link_path)
+        return _read_inode(self._logs / ALERTS_JSON.link_path)
 
     def marks(self, cursor: OutputCursor) -> list[FileMark]:
         """Return the cursor's place in each file that may have unread lines, oldest first.
 
         The current file is always among them, even if the node's clock went back before the cursor's first day.
         """
-        known, current = {(each.day, each.part): each for each in cursor.marks}, self.current()
-        with _reading(folder := self._logs / ALERTS_JSON.folder):
-            first = min([cursor.since, *(each.day for each in cursor.marks)])
+        known, current = (
+            {(file_mark.day, file_mark.part): file_mark for file_mark in cursor.marks},
+            self.current(),
+        )
+        with _handle_read_errors(folder := self._logs / ALERTS_JSON.folder):
+            first = min([cursor.since, *(file_mark.day for file_mark in cursor.marks)])
             files = self._files_since(folder, first)
             marks = [
                 known.get(file) or FileMark(*file)
                 for file in files
                 if file in known or file[0] >= cursor.since
             ]
-            if current and not any(_inode(self.path_of(each)) == current for each in reversed(marks)):
+            if current and not any(
+                _read_inode(self.path_of(file_mark)) == current for file_mark in reversed(marks)
+            ):
                 earlier = (FileMark(*file) for file in self._files_since(folder, date.min))
-                marks += [each for each in earlier if _inode(self.path_of(each)) == current]
+                marks += [
+                    file_mark for file_mark in earlier if _read_inode(self.path_of(file_mark)) == current
+                ]
             return marks
         return []
 
     def _files_since(self, folder: Path, day: date) -> list[tuple[date, int]]:
         months = names_by_month(folder, lambda month: month >= (day.year, day.month))
-        return [(each.day, each.part) for each in reversed(touched_files(months, day, date.max))]
+        return [(log_file.day, log_file.part) for log_file in reversed(find_day_files(months, day, date.max))]
 
     def bytes_after(self, mark: FileMark) -> int:
         """Return the plain bytes behind `mark`: negative if the file is shorter, modulo 4 GiB if it is compressed."""
-        with _reading(path := self.path_of(mark)):
+        with _handle_read_errors(path := self.path_of(mark)):
             return path.stat().st_size - mark.offset
-        with _reading(packed := _packed(path)), packed.open("rb") as file:
+        with _handle_read_errors(packed := _compressed_path(path)), packed.open("rb") as file:
             file.seek(-4, os.SEEK_END)
             return (int.from_bytes(file.read(4), "little") - mark.offset) % _GZIP_SIZES
         return 0
@@ -87,8 +94,8 @@ class FollowedFiles:
         marks = []
         for mark in self.marks(OutputCursor(today)):
             size = self.bytes_after(mark)
-            with _reading(path := self.path_of(mark)), _open(path) as file:
-                marks.append(replace(mark, offset=size, head=_head(file)))
+            with _handle_read_errors(path := self.path_of(mark)), _open_plain_or_gzip(path) as file:
+                marks.append(replace(mark, offset=size, head=_first_line_checksum(file)))
         return OutputCursor(today, tuple(marks))
 
 
@@ -128,13 +135,13 @@ class AlertFileReader:
         """Return the new mark, the lines before it, and whether the node writes to this file."""
         path = self._files.path_of(mark)
         file, self._unpacking = self._unpacking, None
-        with _reading(path):
+        with _handle_read_errors(path):
             try:
                 if file is None:
-                    file = _open(path)
+                    file = _open_plain_or_gzip(path)
                     if isinstance(file, gzip.GzipFile) and mark.offset and not self._files.bytes_after(mark):
                         return mark, b"", False
-                    mark = _seek(file, mark, path)
+                    mark = _seek_to_mark(file, mark, path)
                 is_current = os.fstat(file.fileno()).st_ino == self._listed_for
                 lines = file.read(size_bytes) + file.readline(MAX_LINE_BYTES)
                 if isinstance(file, gzip.GzipFile):
@@ -142,7 +149,7 @@ class AlertFileReader:
                 elif (is_current or is_last) and len(lines) < MAX_LINE_BYTES:
                     lines = lines[: lines.rfind(b"\n") + 1]  # the node may still write the rest
                 if not mark.offset:
-                    mark = replace(mark, head=_head(io.BytesIO(lines)))
+                    mark = replace(mark, head=_first_line_checksum(io.BytesIO(lines)))
                 return replace(mark, offset=mark.offset + len(lines)), lines, is_current
             finally:
                 if file is not None and self._unpacking is None:
@@ -157,9 +164,9 @@ class AlertFileReader:
             self._unpacking = None
 
 
-def _seek(file: io.BufferedIOBase, mark: FileMark, path: Path) -> FileMark:
+def _seek_to_mark(file: io.BufferedIOBase, mark: FileMark, path: Path) -> FileMark:
     """Go to `mark` and return the place: the start of a replaced file, or the end of one that a power failure cut."""
-    offset = mark.offset if _head(file) == mark.head else 0
+    offset = mark.offset if _first_line_checksum(file) == mark.head else 0
     if not isinstance(file, gzip.GzipFile):
         offset = min(offset, os.fstat(file.fileno()).st_size)
     offset = file.seek(offset)
@@ -168,35 +175,37 @@ def _seek(file: io.BufferedIOBase, mark: FileMark, path: Path) -> FileMark:
     return replace(mark, offset=offset)
 
 
-def _inode(path: Path) -> int:
-    with _reading(path):
+def _read_inode(path: Path) -> int:
+    with _handle_read_errors(path):
         return path.stat().st_ino
     return 0
 
 
-def _head(file: io.BufferedIOBase) -> int:
+def _first_line_checksum(file: io.BufferedIOBase) -> int:
     return zlib.crc32(file.readline(HEAD_BYTES))
 
 
-def _packed(path: Path) -> Path:
+def _compressed_path(path: Path) -> Path:
     return path.with_name(path.name + COMPRESSED)
 
 
-def _open(path: Path) -> io.BufferedIOBase:
+def _open_plain_or_gzip(path: Path) -> io.BufferedIOBase:
     try:
         return path.open("rb")
     except FileNotFoundError:
-        return gzip.GzipFile(_packed(path))
+        return gzip.GzipFile(_compressed_path(path))
 
 
 @contextmanager
-def _reading(path: Path) -> Iterator[None]:
+def _handle_read_errors(path: Path) -> Iterator[None]:
     """End the block if a file is missing; raise `StoreError` for all other failures."""
     try:
         yield
     except FileNotFoundError:
         return
     except (EOFError, zlib.error, gzip.BadGzipFile) as error:
-        raise StoreError(str(_packed(path)), "the file is damaged; restore it or move it away") from error
+        raise StoreError(
+            str(_compressed_path(path)), "the file is damaged; restore it or move it away"
+        ) from error
     except OSError as error:
         raise StoreError(str(path), error.strerror or str(error)) from error

@@ -24,25 +24,29 @@ class OutputCommands:
         self._deps = deps
         self._outputs = outputs
 
-    def _node(self, name: str) -> str:
+    def _resolve_node(self, name: str) -> str:
         own = self._deps.link.node_name
         if name not in ("", own) and not self._deps.presence.is_live(name):
             raise Refused(f"no node '{printable(name)}' runs in this cluster", 1000)
         return name or own
 
     @handler
-    async def _resend(self, request: ResendDeadLetters) -> QueuedLetters:
-        return await self._deps.dispatcher.ask(self._node(request.node), ResendOwnDeadLetters(request.output))
+    async def _resend_dead_letters(self, request: ResendDeadLetters) -> QueuedLetters:
+        return await self._deps.dispatcher.ask(
+            self._resolve_node(request.node), ResendOwnDeadLetters(request.output)
+        )
 
     @handler
-    async def _resend_own(self, request: ResendOwnDeadLetters) -> QueuedLetters:
+    async def _resend_local_dead_letters(self, request: ResendOwnDeadLetters) -> QueuedLetters:
         return QueuedLetters(await self._outputs.named(request.output).resend_dead_letters())
 
     @handler
-    async def _test(self, request: SendTestAlert) -> Acknowledged:
-        return await self._deps.dispatcher.ask(self._node(request.node), SendOwnTestAlert(request.output))
+    async def _send_test_alert(self, request: SendTestAlert) -> Acknowledged:
+        return await self._deps.dispatcher.ask(
+            self._resolve_node(request.node), SendOwnTestAlert(request.output)
+        )
 
     @handler
-    async def _test_own(self, request: SendOwnTestAlert) -> Acknowledged:
+    async def _send_local_test_alert(self, request: SendOwnTestAlert) -> Acknowledged:
         await self._outputs.test(request.output)
         return Acknowledged()

@@ -57,15 +57,15 @@ def first_text(alert: OutgoingAlert, *paths: str) -> str:
     return ""
 
 
-def process_of(alert: OutgoingAlert) -> AlertProcess:
+def extract_process(alert: OutgoingAlert) -> AlertProcess:
     """Return the process that the alert is about."""
     windows = (_WINDOWS + name for name in ("image", "newProcessName", "sourceImage", "processName"))
     return AlertProcess(
         executable=first_text(alert, *windows, "data.audit.exe", "syscheck.audit.process.name"),
         command_line=first_text(alert, f"{_WINDOWS}commandLine")
-        or _audit_command(alert)
+        or _extract_audit_command(alert)
         or alert.text("data.command"),
-        pid=_pid(
+        pid=_extract_pid(
             alert,
             f"{_WINDOWS}newProcessId",
             f"{_WINDOWS}processId",
@@ -75,7 +75,7 @@ def process_of(alert: OutgoingAlert) -> AlertProcess:
     )
 
 
-def parent_of(alert: OutgoingAlert) -> AlertProcess:
+def extract_parent_process(alert: OutgoingAlert) -> AlertProcess:
     """Return the parent of that process. Windows's event 4688 calls the parent `processId`."""
     creator = (f"{_WINDOWS}processId",) if alert.text(f"{_WINDOWS}newProcessId") else ()
     return AlertProcess(
@@ -86,13 +86,13 @@ def parent_of(alert: OutgoingAlert) -> AlertProcess:
             "syscheck.audit.process.parent_name",
         ),
         command_line=first_text(alert, f"{_WINDOWS}parentCommandLine"),
-        pid=_pid(
+        pid=_extract_pid(
             alert, f"{_WINDOWS}parentProcessId", *creator, "data.audit.ppid", "syscheck.audit.process.ppid"
         ),
     )
 
 
-def _audit_command(alert: OutgoingAlert) -> str:
+def _extract_audit_command(alert: OutgoingAlert) -> str:
     """The starter decoder has all arguments in one field, and the stock decoder has one field for each."""
     arguments = _ARGUMENT.findall(alert.text("data.audit.arguments"))
     if not arguments:
@@ -101,23 +101,23 @@ def _audit_command(alert: OutgoingAlert) -> str:
     return " ".join(arguments)
 
 
-def _pid(alert: OutgoingAlert, *paths: str) -> int | None:
+def _extract_pid(alert: OutgoingAlert, *paths: str) -> int | None:
     text = first_text(alert, *paths)
     if re.fullmatch(r"[0-9]{1,9}|0x[0-9a-fA-F]{1,7}", text):
         return int(text, 16 if "x" in text else 10)
     return None
 
 
-def cves_of(alert: OutgoingAlert) -> list[str]:
+def extract_cves(alert: OutgoingAlert) -> list[str]:
     """Return the CVE of a finding, or those that the alert's rule names."""
     texts = " ".join(alert.text(path) for path in ("data.vulnerability.cve", "rule.cve"))
     return list(dict.fromkeys(re.findall(r"CVE-[0-9]{4}-[0-9]{4,}", texts)))
 
 
-def categories_of(alert: OutgoingAlert) -> list[str]:
+def ecs_categories(alert: OutgoingAlert) -> list[str]:
     """Return the alert's values of `event.category` in ECS; `host` when no other one fits."""
     groups = set(texts_of(alert.fields, "rule.groups"))
     categories = [category for category, meant in _CATEGORY_GROUPS.items() if groups & meant]
-    if process_of(alert).is_known:
+    if extract_process(alert).is_known:
         categories.append("process")
     return categories or ["host"]

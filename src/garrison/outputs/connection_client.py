@@ -21,7 +21,7 @@ from garrison.outputs.destination import (
     DestinationUnavailable,
     OutputContext,
 )
-from garrison.outputs.schemas import in_schema
+from garrison.outputs.schemas import convert_to_schema
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +46,7 @@ class DestinationConnection:
     async def destination(self) -> Destination:
         """Return the destination. A thread makes it, because the import of its library would hold up the node."""
         if self._destination is None:
-            with self._explained():
+            with self._translate_errors():
                 self._destination = await asyncio.to_thread(self._make, self._context)
         return self._destination
 
@@ -54,7 +54,7 @@ class DestinationConnection:
     async def started(self) -> AsyncIterator[Destination]:
         """Yield the started destination for one try, within the time limit."""
         destination = await self.destination()
-        with self._explained(destination.timeout_error):
+        with self._translate_errors(destination.timeout_error):
             async with asyncio.timeout(self._context.config.timeout_s):
                 if not self._is_started:
                     self._is_started = True
@@ -64,7 +64,7 @@ class DestinationConnection:
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         """Return the destination's receipt for one try."""
         async with self.started() as destination:
-            receipt = await destination.send(in_schema(batch, self._context.config.schema))
+            receipt = await destination.send(convert_to_schema(batch, self._context.config.schema))
             assert 0 < receipt.done <= len(batch) and all(index < receipt.done for index in receipt.refused)
         return BatchReceipt(receipt.done, {index: self.masked(why) for index, why in receipt.refused.items()})
 
@@ -73,7 +73,7 @@ class DestinationConnection:
         if self._destination is not None and self._is_started:
             self._is_started = False
             try:
-                with self._explained():
+                with self._translate_errors():
                     async with asyncio.timeout(CLOSE_TIMEOUT_S):
                         await self._destination.close()
             except DestinationUnavailable as error:
@@ -86,7 +86,9 @@ class DestinationConnection:
         return printable(text, MAX_REASON_CHARS)
 
     @contextmanager
-    def _explained(self, timeout_error: type[GarrisonError] = DestinationUnavailable) -> Iterator[None]:
+    def _translate_errors(
+        self, timeout_error: type[GarrisonError] = DestinationUnavailable
+    ) -> Iterator[None]:
         try:
             yield
         except BatchRefused as error:
@@ -100,14 +102,14 @@ class DestinationConnection:
                 f"the library {error.name} is missing: docs/install.md says how to add it"
             ) from None
         except (OSError, GarrisonError) as error:
-            raise DestinationUnavailable(self.masked(failure_text(error))) from None
+            raise DestinationUnavailable(self.masked(describe_failure(error))) from None
         except Exception as error:  # noqa: BLE001 - the usual traceback would show a library's text with its secrets
             frame = traceback.extract_tb(error.__traceback__)[-1]
             place = f"{type(error).__name__} in {frame.filename}:{frame.lineno}"
             raise DestinationUnavailable(self.masked(f"{place}: {error}")) from None
 
 
-def failure_text(error: BaseException) -> str:
+def describe_failure(error: BaseException) -> str:
     """Return the reason of a failure in the words of the system, also if a library wrapped it."""
     cause: BaseException | None = error
     while cause is not None and not isinstance(cause, GarrisonError):

@@ -33,8 +33,12 @@ class OutputCursor(msgspec.Struct, frozen=True):
 
     def moved_to(self, mark: FileMark) -> OutputCursor:
         """Return the cursor with a new mark for one file."""
-        marks = [each for each in self.marks if (each.day, each.part) != (mark.day, mark.part)] + [mark]
-        days = sorted({each.day for each in marks if self.since <= each.day <= mark.day})
+        marks = [
+            file_mark for file_mark in self.marks if (file_mark.day, file_mark.part) != (mark.day, mark.part)
+        ] + [mark]
+        days = sorted({file_mark.day for file_mark in marks if self.since <= file_mark.day <= mark.day})
         if len(days) <= KEPT_DAYS:
             return OutputCursor(self.since, tuple(marks))
-        return OutputCursor(days[-KEPT_DAYS], tuple(each for each in marks if each.day >= days[-KEPT_DAYS]))
+        return OutputCursor(
+            days[-KEPT_DAYS], tuple(file_mark for file_mark in marks if file_mark.day >= days[-KEPT_DAYS])
+        )

@@ -20,7 +20,7 @@ from garrison.cluster.status.report import MAX_TEXT, OutputState, OutputStatus
 from garrison.core.entropy import Entropy
 from garrison.core.errors import StoreError
 from garrison.core.tasks import Backoff, Stop, pause
-from garrison.outputs.alert import OutgoingAlert, QueryTest, decode_alert, filter_tests
+from garrison.outputs.alert import OutgoingAlert, QueryTest, decode_alert, make_filter_predicates
 from garrison.outputs.alert_reader import AlertFileReader
 from garrison.outputs.backlog import OutputBacklog, decode_chunk
 from garrison.outputs.connection_client import DestinationConnection, MakeDestination
@@ -69,7 +69,7 @@ class OutputDelivery:
         self._name, self._clock = context.config.name, context.clock
         self._connection = DestinationConnection(context, make)
         self._store = OutputStore(context)
-        self._tests = filter_tests(context.config.filter)
+        self._tests = make_filter_predicates(context.config.filter)
         self._query = next((test for test in self._tests if isinstance(test, QueryTest)), None)
         self._upgrade_note = ""
         self._backoff = Backoff(entropy, first_s=FIRST_RETRY_S, max_s=MAX_RETRY_S)
@@ -98,8 +98,10 @@ class OutputDelivery:
                 self._upgrade_note = NEW_MEANING
                 log.warning("Output '%s': %s", self._name, NEW_MEANING)
             self._reading = AlertFileReader(self._store.files, cursor), OutputBacklog(cursor)
-            await self._save(cursor)
-            await self._read(*self._reading)  # notices a file that lost its end, before it grows again
+            await self._save_progress(cursor)
+            await self._read_into_backlog(
+                *self._reading
+            )  # notices a file that lost its end, before it grows again
         return self._reading
 
     async def run(self, stop: Stop) -> None:
@@ -120,7 +122,7 @@ class OutputDelivery:
     async def step(self) -> float:
         """Try one batch; return the seconds until the next step."""
         try:
-            wait_s = await self._deliver(*await self.open())
+            wait_s = await self._deliver_next_batch(*await self.open())
         except (DestinationUnavailable, StoreError) as error:
             if not self._failure:
                 log.warning("Output '%s' fails; its alerts wait in the alert files: %s", self._name, error)
@@ -139,31 +141,31 @@ class OutputDelivery:
         self._backoff.reset()
         return wait_s
 
-    async def _deliver(self, follower: AlertFileReader, backlog: OutputBacklog) -> float:
-        await self._save(backlog.cursor)
-        is_at_end = backlog.has_room(1) and not await self._read(follower, backlog)
-        await self._measure(backlog)
+    async def _deliver_next_batch(self, follower: AlertFileReader, backlog: OutputBacklog) -> float:
+        await self._save_progress(backlog.cursor)
+        is_at_end = backlog.has_room(1) and not await self._read_into_backlog(follower, backlog)
+        await self._measure_lag(backlog)
         if self._query is not None and not self._query.is_usable:
             raise DestinationUnavailable(self._query.problem)
         destination = await self._connection.destination()
         self._is_waiting = False
         if not (oldest := backlog.first(1)):
             self._unread_since = None
-            return await self._resend(destination) if is_at_end else 0.0
+            return await self._resend_dead_letter_batch(destination) if is_at_end else 0.0
         if (delay_s := destination.delay_s(oldest[0])) > 0:
             self._is_waiting, self._waited_at = True, self._clock.monotonic()
             return min(delay_s, MEASURE_EVERY_S)
         size = min(self._batch_size, destination.max_batch)
         while not is_at_end and backlog.has_room(size):
             try:
-                is_at_end = not await self._read(follower, backlog)
+                is_at_end = not await self._read_into_backlog(follower, backlog)
             except StoreError:
                 break  # the alerts before a damaged file go first; the next step meets the error again
         batch = backlog.first(size)
-        backlog.remove(await self._send(batch))
+        backlog.remove(await self._send_batch(batch))
         self._unread_since = None if is_at_end else batch[-1].at
-        await self._save(backlog.cursor)
-        return await self._resend(destination) if is_at_end and backlog.has_room(1) else 0.0
+        await self._save_progress(backlog.cursor)
+        return await self._resend_dead_letter_batch(destination) if is_at_end and backlog.has_room(1) else 0.0
 
     async def resend_dead_letters(self) -> int:
         """Return the number of dead letters that get another try, whenever no new alert waits. Raises `StoreError`."""
@@ -171,43 +173,43 @@ class OutputDelivery:
             self._may_resend, self._refused_at = True, -math.inf
             return await asyncio.to_thread(self._store.queue_dead_letters)
 
-    async def _resend(self, destination: Destination) -> float:
+    async def _resend_dead_letter_batch(self, destination: Destination) -> float:
         """Try one batch of queued dead letters; return the seconds until the next step."""
         if not self._may_resend:
             return POLL_S
         async with self._queueing:
             size = min(self._batch_size, destination.max_batch)
-            lines = await asyncio.to_thread(self._store.queued_letters, size)
+            lines = await asyncio.to_thread(self._store.queued_dead_letters, size)
             self._may_resend = bool(lines)
         batch: list[OutgoingAlert] = []
         for line in lines:
-            if isinstance(found := _alert_in(line, self._clock.now()), DeadLetter):
+            if isinstance(decoded := _decode_dead_letter(line, self._clock.now()), DeadLetter):
                 if not batch:
-                    self._refuse(found)
+                    self._add_dead_letter(decoded)
                 break
-            batch.append(found)
+            batch.append(decoded)
         if not lines or (batch and destination.delay_s(batch[0]) > 0):
             return POLL_S
-        done = await self._send(batch) if batch else 1
-        await self._save_letters()
+        done = await self._send_batch(batch) if batch else 1
+        await self._save_dead_letters()
         async with self._queueing:
-            await asyncio.to_thread(self._store.pass_letters, lines[:done])
+            await asyncio.to_thread(self._store.dequeue_dead_letters, lines[:done])
         return 0.0
 
-    async def _read(self, follower: AlertFileReader, backlog: OutputBacklog) -> bool:
+    async def _read_into_backlog(self, follower: AlertFileReader, backlog: OutputBacklog) -> bool:
         """Add the next lines to the backlog; False at the end of the files."""
-        if (found := await asyncio.to_thread(follower.read, READ_BYTES)) is None:
+        if (mark_and_lines := await asyncio.to_thread(follower.read, READ_BYTES)) is None:
             return False
-        chunk = decode_chunk(*found, self.context.node_name, self._tests)
+        chunk = decode_chunk(*mark_and_lines, self.context.node_name, self._tests)
         for identity, line in chunk.damaged:
             text = line.decode("utf-8", "replace")
-            self._refuse(
+            self._add_dead_letter(
                 DeadLetter(self._clock.now(), identity, "this line of the alert file is no alert", text)
             )
         backlog.add(chunk)
         return True
 
-    async def _send(self, batch: Sequence[OutgoingAlert]) -> int:
+    async def _send_batch(self, batch: Sequence[OutgoingAlert]) -> int:
         """Return the number of alerts that are delivered or refused for good."""
         try:
             receipt = await self._connection.send(batch)
@@ -219,11 +221,11 @@ class OutputDelivery:
         else:
             self._batch_size = max(self._batch_size, 2 * len(batch))
         for index, reason in receipt.refused.items():
-            self._refuse(DeadLetter(self._clock.now(), batch[index].id, reason, batch[index].fields))
+            self._add_dead_letter(DeadLetter(self._clock.now(), batch[index].id, reason, batch[index].fields))
         self._delivered += receipt.done - len(receipt.refused)
         return receipt.done
 
-    def _refuse(self, letter: DeadLetter) -> None:
+    def _add_dead_letter(self, letter: DeadLetter) -> None:
         self._letters.append(letter)
         self._refused += 1
         self._refused_at = now = self._clock.monotonic()
@@ -233,12 +235,12 @@ class OutputDelivery:
             self._refusal_logged_at = now
             log.warning("Output '%s': %s", self._name, self._refusal)
 
-    async def _save(self, cursor: OutputCursor) -> None:
+    async def _save_progress(self, cursor: OutputCursor) -> None:
         """Write the dead letters, then the cursor.
 
         Delivery continues without a saved cursor, but not without the letters.
         """
-        await self._save_letters()
+        await self._save_dead_letters()
         if cursor != self._saved:
             is_due = self._clock.monotonic() - self._checkpoint_at >= CHECKPOINT_EVERY_S
             try:
@@ -249,12 +251,12 @@ class OutputDelivery:
             except StoreError as error:
                 self._disk_fault = f"the cursor is not saved, so a restart repeats alerts: {error}"
 
-    async def _save_letters(self) -> None:
+    async def _save_dead_letters(self) -> None:
         if self._letters:
             await asyncio.to_thread(self._store.add_dead_letters, self._letters)
             self._letters = []
 
-    async def _measure(self, backlog: OutputBacklog) -> None:
+    async def _measure_lag(self, backlog: OutputBacklog) -> None:
         now = self._clock.monotonic()
         if backlog.first(1) and now - self._measured_at >= MEASURE_EVERY_S:
             self._measured_at = now
@@ -291,7 +293,7 @@ class OutputDelivery:
         )
 
 
-def _alert_in(line: bytes, now: datetime) -> OutgoingAlert | DeadLetter:
+def _decode_dead_letter(line: bytes, now: datetime) -> OutgoingAlert | DeadLetter:
     """Return the alert of a dead letter with its former id; the letter itself if it has no alert."""
     try:
         letter = msgspec.json.decode(line, type=DeadLetter)

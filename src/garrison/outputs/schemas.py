@@ -15,17 +15,17 @@ from typing import Any
 import orjson
 
 from garrison.config.sections.checks import is_address
-from garrison.config.sections.reading import whole
+from garrison.config.sections.reading import parse_whole_number
 from garrison.core import version
 from garrison.history.search.values import texts_of
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.common_fields import (
     AlertProcess,
-    categories_of,
-    cves_of,
+    ecs_categories,
+    extract_cves,
+    extract_parent_process,
+    extract_process,
     first_text,
-    parent_of,
-    process_of,
 )
 
 _ECS_TEXTS = {
@@ -56,36 +56,36 @@ _SEVERITY_LEVELS = (0, 4, 7, 12, 15)
 """The first rule level of OCSF's informational, low, medium, high and critical."""
 
 
-def in_schema(batch: Sequence[OutgoingAlert], schema: str) -> Sequence[OutgoingAlert]:
+def convert_to_schema(batch: Sequence[OutgoingAlert], schema: str) -> Sequence[OutgoingAlert]:
     """Return the alerts with their `line` in the schema `wazuh`, `ecs` or `ocsf`."""
     if schema == "wazuh":
         return batch
-    convert = ecs_event if schema == "ecs" else ocsf_finding
+    convert = to_ecs_event if schema == "ecs" else to_ocsf_finding
     return [replace(alert, decoded=alert.fields, line=orjson.dumps(convert(alert))) for alert in batch]
 
 
-def ecs_event(alert: OutgoingAlert) -> dict[str, Any]:
+def to_ecs_event(alert: OutgoingAlert) -> dict[str, Any]:
     """Return the event. `event.severity` is the rule's level."""
-    process, cves = process_of(alert), cves_of(alert)
-    return _nested(
+    process, cves = extract_process(alert), extract_cves(alert)
+    return _nest_dotted_keys(
         {
             "@timestamp": alert.at.isoformat(timespec="milliseconds"),
             "ecs.version": "9.4.0",
             "event.kind": "alert",
             "event.id": alert.id,
             "event.severity": alert.level,
-            "event.category": categories_of(alert),
-            "event.outcome": _outcome(alert),
+            "event.category": ecs_categories(alert),
+            "event.outcome": _event_outcome(alert),
             "observer.product": "Garrison",
-            "process": _ecs_process(process),
+            "process": _to_ecs_process(process),
             "process.name": process.name or alert.text("predecoder.program_name"),
-            "process.parent": _ecs_process(parent_of(alert)),
+            "process.parent": _to_ecs_process(extract_parent_process(alert)),
             "user.name": first_text(alert, "user.name", "source.user.name"),
             "file.path": first_text(alert, "file.path"),
             "vulnerability.id": cves[0] if len(cves) == 1 else cves,
             "vulnerability.enumeration": "CVE" if cves else "",
-            "source": _endpoint(alert, "src"),
-            "destination": _endpoint(alert, "dst"),
+            "source": _extract_endpoint(alert, "src"),
+            "destination": _extract_endpoint(alert, "dst"),
             "source.user.name": first_text(alert, "source.user.name"),
             **{name: alert.text(path) for name, path in _ECS_TEXTS.items()},
             **{name: texts_of(alert.fields, path) for name, path in _ECS_LISTS.items()},
@@ -94,21 +94,21 @@ def ecs_event(alert: OutgoingAlert) -> dict[str, Any]:
     )
 
 
-def ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
+def to_ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
     """Return the finding: class 2004, activity "Create", status "New"."""
-    evidence = _nested(
+    evidence = _nest_dotted_keys(
         {
-            "src_endpoint": _endpoint(alert, "src"),
-            "dst_endpoint": _endpoint(alert, "dst"),
+            "src_endpoint": _extract_endpoint(alert, "src"),
+            "dst_endpoint": _extract_endpoint(alert, "dst"),
             "user.name": first_text(alert, "user.name"),
             "actor.user.name": first_text(alert, "source.user.name"),
-            "process": _ocsf_process(process_of(alert), alert.id, parent_of(alert)),
-            "file": _ocsf_file(first_text(alert, "file.path")),
+            "process": _to_ocsf_process(extract_process(alert), alert.id, extract_parent_process(alert)),
+            "file": _to_ocsf_file(first_text(alert, "file.path")),
             "url.url_string": alert.text("data.url"),
         }
     )
     techniques = texts_of(alert.fields, "rule.mitre.id")
-    return _nested(
+    return _nest_dotted_keys(
         {
             "category_uid": 2,
             "category_name": "Findings",
@@ -128,11 +128,12 @@ def ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
             "finding_info.types": texts_of(alert.fields, "rule.groups"),
             "finding_info.analytic": {"type_id": 1, "uid": alert.text("rule.id")},
             "finding_info.attacks": [
-                {"sub_technique" if "." in each else "technique": {"uid": each}} for each in techniques
+                {"sub_technique" if "." in technique_id else "technique": {"uid": technique_id}}
+                for technique_id in techniques
             ],
             "resources": [{"type": "agent", "uid": alert.text("agent.id"), "name": alert.text("agent.name")}],
-            "finding_info.tags": [{"name": "category", "values": categories_of(alert)}],
-            "vulnerabilities": [_ocsf_vulnerability(alert, cve) for cve in cves_of(alert)],
+            "finding_info.tags": [{"name": "category", "values": ecs_categories(alert)}],
+            "vulnerabilities": [_to_ocsf_vulnerability(alert, cve) for cve in extract_cves(alert)],
             "evidences": [evidence] if evidence else [],
             "raw_data": alert.text("full_log"),
             "unmapped": orjson.Fragment(alert.line),
@@ -140,7 +141,7 @@ def ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
     )
 
 
-def _outcome(alert: OutgoingAlert) -> str:
+def _event_outcome(alert: OutgoingAlert) -> str:
     groups = texts_of(alert.fields, "rule.groups")
     if "authentication_success" in groups:
         return "success"
@@ -151,34 +152,34 @@ def _outcome(alert: OutgoingAlert) -> str:
     )
 
 
-def _ecs_process(process: AlertProcess) -> dict[str, Any]:
+def _to_ecs_process(process: AlertProcess) -> dict[str, Any]:
     members = {"name": process.name, "executable": process.executable, "command_line": process.command_line}
-    return _nested({**members, "pid": process.pid})
+    return _nest_dotted_keys({**members, "pid": process.pid})
 
 
-def _ocsf_process(process: AlertProcess, uid: str, parent: AlertProcess | None = None) -> dict[str, Any]:
+def _to_ocsf_process(process: AlertProcess, uid: str, parent: AlertProcess | None = None) -> dict[str, Any]:
     """OCSF demands an id for each process, so `uid` stands in where the log has none."""
     if not process.is_known:
         return {}
-    return _nested(
+    return _nest_dotted_keys(
         {
             "name": process.name,
             "cmd_line": process.command_line,
-            "file": _ocsf_file(process.executable),
+            "file": _to_ocsf_file(process.executable),
             "pid": process.pid,
             "uid": uid if process.pid is None else "",
-            "parent_process": _ocsf_process(parent, f"{uid}-parent") if parent else {},
+            "parent_process": _to_ocsf_process(parent, f"{uid}-parent") if parent else {},
         }
     )
 
 
-def _ocsf_file(path: str) -> dict[str, Any]:
+def _to_ocsf_file(path: str) -> dict[str, Any]:
     return {"name": re.split(r"[/\\]", path)[-1] or path, "path": path, "type_id": 0} if path else {}
 
 
-def _ocsf_vulnerability(alert: OutgoingAlert, cve: str) -> dict[str, Any]:
+def _to_ocsf_vulnerability(alert: OutgoingAlert, cve: str) -> dict[str, Any]:
     package = {name: alert.text(f"data.vulnerability.package.{name}") for name in ("name", "version")}
-    return _nested(
+    return _nest_dotted_keys(
         {
             "cve.uid": cve,
             "severity": alert.text("data.vulnerability.severity"),
@@ -187,16 +188,16 @@ def _ocsf_vulnerability(alert: OutgoingAlert, cve: str) -> dict[str, Any]:
     )
 
 
-def _endpoint(alert: OutgoingAlert, side: str) -> dict[str, Any]:
+def _extract_endpoint(alert: OutgoingAlert, side: str) -> dict[str, Any]:
     """Return address and port if they are valid, because receivers refuse an event with a wrong type."""
     address = alert.text("source.ip" if side == "src" else "destination.ip")
-    port = whole(alert.text(f"data.{side}port"))
+    port = parse_whole_number(alert.text(f"data.{side}port"))
     if not address or "%" in address or not is_address(address):
         return {}
     return {"ip": address} if port is None or port > 65535 else {"ip": address, "port": port}
 
 
-def _nested(members: dict[str, Any]) -> dict[str, Any]:
+def _nest_dotted_keys(members: dict[str, Any]) -> dict[str, Any]:
     """Return `{"a.b": 1}` as `{"a": {"b": 1}}`, without empty values."""
     root: dict[str, Any] = {}
     for path, value in members.items():

@@ -20,7 +20,7 @@ from garrison.core.entropy import Entropy
 from garrison.core.errors import Refused, StoreError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, keep_running, start
-from garrison.outputs.alert import trial_alert
+from garrison.outputs.alert import make_test_alert
 from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import DestinationConnection
 from garrison.outputs.cursor import OutputCursor
@@ -75,25 +75,29 @@ class OutputSet:
     async def use(self, configs: Sequence[OutputConfig]) -> bool:
         """Run exactly these outputs; True if that is a change. A changed output continues at the cursor of its name."""
         self._configs = configs
-        return await self._run_exactly(configs)
+        return await self._reconcile_outputs(configs)
 
-    async def _run_exactly(self, configs: Sequence[OutputConfig]) -> bool:
+    async def _reconcile_outputs(self, configs: Sequence[OutputConfig]) -> bool:
         async with self._changing:
-            ended = [self._running.pop(each) for each in list(self._running) if each not in configs]
-            await _end(ended)
-            added = [each for each in configs if each not in self._running]
+            ended = [
+                self._running.pop(output_config)
+                for output_config in list(self._running)
+                if output_config not in configs
+            ]
+            await _stop_outputs(ended)
+            added = [output_config for output_config in configs if output_config not in self._running]
             for config in added:
                 delivery = OutputDelivery(self._context(config=config), make_destination, self._entropy)
                 with suppress(StoreError):  # its first step tries again, and reports the error
                     await delivery.open()
                 stop, name = Stop(), f"output {config.name}"
-                states = self._states_of(delivery.context)
+                states = self._make_state_sync(delivery.context)
                 runs = [delivery.run, states.run] if states else [delivery.run]
                 tasks = [start(keep_running(self._clock, run, stop, name=name), name=name) for run in runs]
                 self._running[config] = _RunningOutput(delivery, stop, tasks, states)
             return bool(ended or added)
 
-    def _states_of(self, context: OutputContext) -> StateIndexSync | None:
+    def _make_state_sync(self, context: OutputContext) -> StateIndexSync | None:
         indexer = context.config.destination
         if self._states is None or not (isinstance(indexer, IndexerConfig) and indexer.sends_states):
             return None
@@ -106,19 +110,19 @@ class OutputSet:
         try:
             await stop.wait()
         finally:
-            await self._run_exactly(())
+            await self._reconcile_outputs(())
 
     def statuses(self) -> tuple[OutputStatus, ...]:
         """Return the status of each output, by name."""
-        found = (each.status() for each in self._running.values())
+        found = (output.status() for output in self._running.values())
         return tuple(sorted(found, key=lambda status: status.name))
 
     def problems(self) -> list[str]:
         """Return one text for each output that needs an operator."""
         return [
-            f"its output '{each.name}' has a problem: {each.problem}"
-            for each in self.statuses()
-            if each.problem
+            f"its output '{status.name}' has a problem: {status.problem}"
+            for status in self.statuses()
+            if status.problem
         ]
 
     def undelivered(self) -> dict[Path, str]:
@@ -137,11 +141,11 @@ class OutputSet:
 
     def named(self, name: str) -> OutputDelivery:
         """Return the output with this name. Raises `Refused`."""
-        found = {config.name: each.delivery for config, each in self._running.items()}
-        if name not in found:
-            known = ", ".join(sorted(found)) or "none"
+        deliveries = {config.name: output.delivery for config, output in self._running.items()}
+        if name not in deliveries:
+            known = ", ".join(sorted(deliveries)) or "none"
             raise Refused(f"this node has no output '{printable(name, 80)}'; it has {known}", 1000)
-        return found[name]
+        return deliveries[name]
 
     async def test(self, name: str) -> None:
         """Send a test alert past the filter and the waiting alerts.
@@ -149,7 +153,7 @@ class OutputSet:
         Raises `Refused` unless the destination accepts it.
         """
         context = self.named(name).context
-        alert = trial_alert(name, context.node_name, context.host_name, self._clock.now().astimezone())
+        alert = make_test_alert(name, context.node_name, context.host_name, self._clock.now().astimezone())
         connection = DestinationConnection(context, make_destination)
         try:
             async with asyncio.timeout(TEST_TIMEOUT_S):
@@ -164,7 +168,7 @@ class OutputSet:
             raise Refused(f"output '{name}' did not deliver the test alert: {failure}", 1000)
 
 
-async def _end(outputs: Sequence[_RunningOutput]) -> None:
+async def _stop_outputs(outputs: Sequence[_RunningOutput]) -> None:
     for output in outputs:
         output.stop.set()
     if tasks := [task for output in outputs for task in output.tasks]:

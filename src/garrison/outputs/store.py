@@ -92,7 +92,7 @@ class OutputStore:
         """Append the letters, and sync them to the disk."""
         path = self.dead_letters
         make_folder(path.parent, FOLDER_MODE)
-        with _store_errors(path):
+        with _translate_os_errors(path):
             if path.exists() and path.stat().st_size > MAX_DEAD_BYTES:
                 if Path(f"{path}.1").exists():
                     log.error("The dead letters in %s.1 are deleted, because newer ones need the room", path)
@@ -107,19 +107,19 @@ class OutputStore:
     def queue_dead_letters(self) -> int:
         """Queue all dead letters for another try, and return their number."""
         count = 0
-        with _store_errors(self._resend):
+        with _translate_os_errors(self._resend):
             for path in filter(Path.exists, (Path(f"{self.dead_letters}.1"), self.dead_letters)):
                 make_folder(self._resend, FOLDER_MODE)
                 with path.open("rb") as file:
                     count += sum(1 for _ in file)
-                serial, _ = max(self._queued(), default=(0, 0))
+                serial, _ = max(self._list_queue_files(), default=(0, 0))
                 path.rename(self._resend / f"{serial + 1}-0")
         return count
 
-    def queued_letters(self, count: int) -> list[bytes]:
+    def queued_dead_letters(self, count: int) -> list[bytes]:
         """Return the lines of the next queued letters, at most `count`; none when all are sent."""
-        with _store_errors(self._resend):
-            for serial, offset in self._queued():
+        with _translate_os_errors(self._resend):
+            for serial, offset in self._list_queue_files():
                 with (path := self._resend / f"{serial}-{offset}").open("rb") as file:
                     file.seek(offset)
                     lines: list[bytes] = []
@@ -134,14 +134,14 @@ class OutputStore:
                 path.unlink()
         return []
 
-    def pass_letters(self, lines: Sequence[bytes]) -> None:
-        """Remove the first lines of `queued_letters` from the queue."""
-        with _store_errors(self._resend):
-            for serial, offset in self._queued()[:1]:
+    def dequeue_dead_letters(self, lines: Sequence[bytes]) -> None:
+        """Remove the first lines of `queued_dead_letters` from the queue."""
+        with _translate_os_errors(self._resend):
+            for serial, offset in self._list_queue_files()[:1]:
                 end = offset + sum(map(len, lines))
                 (self._resend / f"{serial}-{offset}").rename(self._resend / f"{serial}-{end}")
 
-    def _queued(self) -> list[tuple[int, int]]:
+    def _list_queue_files(self) -> list[tuple[int, int]]:
         names = (path.name.partition("-") for path in self._resend.glob("*"))
         return sorted(
             (int(serial), int(offset))
@@ -151,7 +151,7 @@ class OutputStore:
 
 
 @contextmanager
-def _store_errors(path: Path) -> Iterator[None]:
+def _translate_os_errors(path: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:

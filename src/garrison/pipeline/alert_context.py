@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from garrison.alerts.attack import shown_mitre
-from garrison.alerts.labels import Labels, labels_of_keepalive, shown_labels
+from garrison.alerts.attack import mitre_object
+from garrison.alerts.labels import Labels, labels_of_keepalive, visible_labels
 from garrison.alerts.record import Context
 from garrison.config.model import ManagerConfig
 
@@ -26,7 +26,7 @@ def alert_context(
     def labels(identity: str) -> Labels | None:
         if identity == LOCAL_AGENT:
             own = ((label.key, label.value, label.hidden) for label in config.labels)
-            return shown_labels(own, shows_hidden=shows_hidden) if config.labels else None
+            return visible_labels(own, shows_hidden=shows_hidden) if config.labels else None
         text = labels_of(identity)
         return labels_of_keepalive(text, shows_hidden=shows_hidden) if text else None
 
@@ -36,5 +36,5 @@ def alert_context(
         node_name=cluster.node_name if is_shown else None,
         agent_ip=address_of,
         labels=labels,
-        mitre=shown_mitre,
+        mitre=mitre_object,
     )

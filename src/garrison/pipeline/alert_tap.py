@@ -32,13 +32,13 @@ class AlertTap:
             self._closed.set()
             return
         self._min_level = min_level
-        self._pipeline.set_alert_listener(self._collect)
+        self._pipeline.set_alert_listener(self._collect_alert)
         if self._closed.is_set():
             self._closed = Stop()
             self._collector.take()
             self._task_set.start(self._send_batches(self._closed), name="batches")
 
-    def _collect(self, level: int, line: bytes) -> None:
+    def _collect_alert(self, level: int, line: bytes) -> None:
         if level >= self._min_level:
             self._collector.add(level, line)
 

@@ -32,7 +32,7 @@ _decode_events = msgspec.msgpack.Decoder(
 ).decode
 
 
-def event_of(event: AgentEvent) -> Event:
+def to_event(event: AgentEvent) -> Event:
     """An agent's event, with the agent in its location."""
     agent = event.agent
     location = internal_location(agent.id, agent.name, agent.ip, event.location)

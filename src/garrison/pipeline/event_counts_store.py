@@ -40,7 +40,7 @@ class EventCounts:
         """Where shared memory is not available, the counts end with the process."""
         self._path = memory_paths(Home(home), folder).counts
         try:
-            self._map = _open(self._path)
+            self._map = _open_shared_memory(self._path)
         except OSError as error:
             log.debug("Lost events of a killed node will not be counted: %s", error)
             self._map = mmap.mmap(-1, SIZE_BYTES)
@@ -79,27 +79,27 @@ class KillLoss:
         self.events = events
         self._shown_until = now + SHOWN_FOR_S
         if events:
-            log.error("%s", self._text())
+            log.error("%s", self._format_problem())
 
     def problem(self, now: float) -> str:
         """The text for operators; empty without a loss, or after `SHOWN_FOR_S`."""
-        return self._text() if self.events and now < self._shown_until else ""
+        return self._format_problem() if self.events and now < self._shown_until else ""
 
-    def _text(self) -> str:
+    def _format_problem(self) -> str:
         return (
             f"this node was killed, and {self.events} events that it had received were not written; they are lost unless "
             "agents send them again: look for the reason in the system's log (memory, a watchdog, kill -9)"
         )
 
 
-def _open(path: Path) -> mmap.mmap:
+def _open_shared_memory(path: Path) -> mmap.mmap:
     """Opens the shared memory; `OSError` when it belongs to another user."""
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
     try:
-        found = os.fstat(descriptor)
-        if found.st_uid != os.geteuid():
+        file_stat = os.fstat(descriptor)
+        if file_stat.st_uid != os.geteuid():
             raise PermissionError(f"{path} belongs to another user")
-        if found.st_size != SIZE_BYTES:
+        if file_stat.st_size != SIZE_BYTES:
             os.truncate(descriptor, 0)
             os.write(
                 descriptor, bytes(SIZE_BYTES)

@@ -17,7 +17,7 @@ from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.run import Analyzer, decoding_order
 from garrison.ingest.ports import AgentEvent
-from garrison.pipeline.event_batch import Event, decode_events, event_of
+from garrison.pipeline.event_batch import Event, decode_events, to_event
 from garrison.pipeline.progress import WrittenEvents
 from garrison.pipeline.recent_store import RecentEventIds
 from garrison.pipeline.response_orders import RuleOrders
@@ -91,7 +91,7 @@ class EventPipeline:
         self._agentless = 0
         self.recent = RecentEventIds()
         self._written = WrittenEvents()
-        outputs.written = self._note_written
+        outputs.written = self._record_written
         self._slow, self._undecodable = _IncreaseThrottle(), _IncreaseThrottle()
 
     def set_alert_listener(self, listener: Callable[[int, bytes], None] | None) -> None:
@@ -104,14 +104,14 @@ class EventPipeline:
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
         """Analyzes the batch. False when the port should stop reading; see `wait_for_room`."""
-        self._analyze(map(event_of, batch))
-        return self._after_batch()
+        self._analyze_events(map(to_event, batch))
+        return self._finish_batch()
 
     def offer_batch(self, batch: bytes) -> int:
         """Analyzes a batch of another process. Returns its number of events; `PeerError` for other data."""
         events = decode_events(batch)
-        self._analyze(events)
-        self._after_batch()
+        self._analyze_events(events)
+        self._finish_batch()
         return len(events)
 
     def has_room(self) -> bool:
@@ -127,8 +127,8 @@ class EventPipeline:
     def offer_agentless(self, events: Sequence[Event]) -> bool:
         """As `offer`, for events of the API or of a write-ahead log."""
         self._count_agentless(len(events))
-        self._analyze(events)
-        return self._after_batch()
+        self._analyze_events(events)
+        return self._finish_batch()
 
     def after_written(self, callback: Callable[[], None]) -> None:
         """Calls back when all events so far are analyzed, and their records are in files."""
@@ -138,7 +138,7 @@ class EventPipeline:
         """Saves the recent ids if all events are written. Call this after the outputs have ended."""
         self.after_written(lambda: self.recent.save(path))
 
-    def _note_written(self, events: int) -> None:
+    def _record_written(self, events: int) -> None:
         self._on_written(events)
         self._written.advance(events)
 
@@ -152,7 +152,7 @@ class EventPipeline:
         """Number of events that took too long. Some of their patterns counted as not matching."""
         return self._analyzer.state.unfinished
 
-    def _after_batch(self) -> bool:
+    def _finish_batch(self) -> bool:
         """True while the outputs take more. Logs events that took too long or could not be decoded."""
         state = self._analyzer.state
         if count := self._slow.take_increase(state.unfinished, self._now):
@@ -179,9 +179,9 @@ class EventPipeline:
         """Analyzes an event of this node about an agent, such as its disconnection."""
         location = internal_location(agent.id, agent.name, agent.ip, source)
         self._count_agentless(1)
-        self._analyze([Arrival("1", location, text, at)])
+        self._analyze_events([Arrival("1", location, text, at)])
 
-    def _analyze(self, offered: Iterable[Event]) -> None:
+    def _analyze_events(self, offered: Iterable[Event]) -> None:
         """Decodes all events, then applies the rules to all, then writes all.
 
         Each step then finds its data in the processor's caches, which saves a third of the time.
@@ -196,7 +196,7 @@ class EventPipeline:
         events = [(arrival, verdict) for arrival, verdict in zip(arrivals, verdicts, strict=True) if verdict]
         self._write(events)
         self._outputs.spool(events)
-        self._outputs.note_analyzed(self.received)
+        self._outputs.record_analyzed(self.received)
 
     def _count_agentless(self, events: int) -> None:
         self._agentless += events

@@ -30,7 +30,7 @@ _NOUNS = {
 _REMEDY = "its rules can miss or repeat alerts; look for a flood, or raise garrison.detection_memory_mb"
 
 
-def cut_problems(cuts: Iterable[Cut], at: float) -> Iterator[str]:
+def memory_eviction_problems(cuts: Iterable[Cut], at: float) -> Iterator[str]:
     """Yield a problem for each sender that lost entries of the memory within the last hour, the largest loss first."""
     by_sender: dict[bytes, list[Cut]] = defaultdict(list)
     for cut in cuts:
@@ -43,7 +43,7 @@ def cut_problems(cuts: Iterable[Cut], at: float) -> Iterator[str]:
         if len(topics) > MAX_TOPICS:
             topics[MAX_TOPICS:] = [f"{sum(cut.entries for cut in own[MAX_TOPICS:])} more"]
         lost = ", ".join(topics).replace(": ", " ")  # this separator begins the remedy
-        yield f"the memory of detection is full, and {_sender_name(own[0].sender)} lost {lost}: {_REMEDY}"
+        yield f"the memory of detection is full, and {_describe_sender(own[0].sender)} lost {lost}: {_REMEDY}"
     if len(losses) > MAX_SENDERS:
         others = len(losses) - MAX_SENDERS
         yield f"the memory of detection is full, and at least {others} more senders lost entries: {_REMEDY}"
@@ -93,7 +93,7 @@ def _ids_and_groups(program: Program) -> tuple[set[int], set[bytes]]:
     return {info.id for info in infos}, {info.groups for info in infos} | sigma_groups
 
 
-def _sender_name(sender: bytes) -> str:
+def _describe_sender(sender: bytes) -> str:
     if sender == STORED:
         return "the memory from before the start"
     return f"{'agent' if sender.isdigit() else 'sender'} {printable(sender, 100)}"

@@ -77,78 +77,78 @@ def read_request(text: bytes) -> Process | Remove:
     try:
         request = cjson.parse(text)
     except cjson.NotJson as error:
-        raise BadRequest(NOT_JSON, _not_json(text)) from error
-    parameters = _field(request, "parameters", cjson.Members)
-    command = _field(request, "command", str)
+        raise BadRequest(NOT_JSON, _format_json_error(text)) from error
+    parameters = _require_field(request, "parameters", cjson.Members)
+    command = _require_field(request, "command", str)
     if command == "remove_session":
-        return _removal(_member(parameters, "token"))
+        return _parse_remove_request(_get_member(parameters, "token"))
     if command != "log_processing":
         raise BadRequest(UNKNOWN_COMMAND, "(7306): Unable to process command")
-    return _processing(parameters)
+    return _parse_process_request(parameters)
 
 
-def _not_json(text: bytes) -> str:
-    place = cjson.fault_position(text)
+def _format_json_error(text: bytes) -> str:
+    place = cjson.error_position(text)
     excerpt = text[max(0, place - 10) : place + 10].decode("utf-8", "replace")
     return f"(7307): Error parsing JSON in position {place}, ... {excerpt} ..."
 
 
-def _member(members: Any, name: str) -> Any:
+def _get_member(members: Any, name: str) -> Any:
     """The first member of that name; None when there is none."""
-    found = (value for key, value in members if key == name) if isinstance(members, cjson.Members) else ()
-    return next(iter(found), None)
+    values = (value for key, value in members if key == name) if isinstance(members, cjson.Members) else ()
+    return next(iter(values), None)
 
 
-def _has(members: Any, name: str) -> bool:
+def _has_member(members: Any, name: str) -> bool:
     return isinstance(members, cjson.Members) and any(key == name for key, _ in members)
 
 
-def _field(members: Any, name: str, kind: type) -> Any:
-    if not _has(members, name):
+def _require_field(members: Any, name: str, kind: type) -> Any:
+    if not _has_member(members, name):
         raise BadRequest(BAD_FIELD, f"(7313): '{name}' JSON field not found")
-    value = _member(members, name)
+    value = _get_member(members, name)
     if not isinstance(value, kind):
         raise BadRequest(BAD_FIELD, f"(7317): '{name}' JSON field value is not valid")
     return value
 
 
-def _processing(parameters: cjson.Members) -> Process:
+def _parse_process_request(parameters: cjson.Members) -> Process:
     texts = {}
     for name in ("location", "log_format"):
-        value = _member(parameters, name)
+        value = _get_member(parameters, name)
         if not isinstance(value, str) or not value:
             raise BadRequest(BAD_FIELD, f"(7308): '{name}' JSON field is required and must be a string")
         texts[name] = value
-    event = _field(parameters, "event", object)
+    event = _require_field(parameters, "event", object)
     if not isinstance(event, str | cjson.Members) or not event:
         raise BadRequest(BAD_FIELD, "(7317): 'event' JSON field value is not valid")
-    log = event if isinstance(event, str) else cjson.print_compact(event)
+    log = event if isinstance(event, str) else cjson.format_compact(event)
     warnings: list[str] = []
-    options = _member(parameters, "options")
-    if _has(parameters, "options") and not isinstance(options, cjson.Members):
+    options = _get_member(parameters, "options")
+    if _has_member(parameters, "options") and not isinstance(options, cjson.Members):
         warnings.append(
             "WARNING: (7005): 'options' field must be a JSON object. The parameter will be ignored"
         )
     token_warnings: list[str] = []
-    token = _token(parameters, token_warnings)
+    token = _parse_token(parameters, token_warnings)
     return Process(
-        log=_bytes(log),
-        location=_bytes(texts["location"]),
+        log=_to_bytes(log),
+        location=_to_bytes(texts["location"]),
         token=token,
-        wants_debug=_flag(options, "rules_debug", "7006", warnings),
-        wants_explanation=_flag(options, "explain", "7006", warnings),
-        wants_trace=_flag(options, "trace", "7006", warnings),
+        wants_debug=_parse_flag(options, "rules_debug", "7006", warnings),
+        wants_explanation=_parse_flag(options, "explain", "7006", warnings),
+        wants_trace=_parse_flag(options, "trace", "7006", warnings),
         warnings=tuple(warnings),
         token_warnings=tuple(token_warnings),
     )
 
 
-def _bytes(text: str) -> bytes:
+def _to_bytes(text: str) -> bytes:
     return text.encode("utf-8", "surrogateescape")
 
 
-def _flag(options: Any, name: str, number: str, warnings: list[str]) -> bool:
-    value = _member(options, name)
+def _parse_flag(options: Any, name: str, number: str, warnings: list[str]) -> bool:
+    value = _get_member(options, name)
     if value is not None and not isinstance(value, bool):
         warnings.append(
             f"WARNING: ({number}): '{name}' field must be a boolean. The parameter will be ignored"
@@ -156,18 +156,18 @@ def _flag(options: Any, name: str, number: str, warnings: list[str]) -> bool:
     return value is True
 
 
-def _token(parameters: cjson.Members, warnings: list[str]) -> str | None:
-    token = _member(parameters, "token")
+def _parse_token(parameters: cjson.Members, warnings: list[str]) -> str | None:
+    token = _get_member(parameters, "token")
     if token is None:
         return None
     if isinstance(token, str) and len(token) == TOKEN_CHARACTERS:
         return token
-    shown = token if isinstance(token, str) else cjson.print_compact(token)
+    shown = token if isinstance(token, str) else cjson.format_compact(token)
     warnings.append(f"WARNING: (7309): '{shown[:60]}' is not a valid token")
     return None
 
 
-def _removal(token: Any) -> Remove:
+def _parse_remove_request(token: Any) -> Remove:
     if not isinstance(token, str):
         raise BadRequest(BAD_TOKEN, "(7316): Failure to remove session. token JSON field must be a string")
     if len(token) != TOKEN_CHARACTERS:
@@ -178,7 +178,7 @@ def _removal(token: Any) -> Remove:
 # -- replies ----------------------------------------------------------------------------------------------------------
 
 
-def failure(code: int, message: str) -> dict[str, Any]:
+def error_reply(code: int, message: str) -> dict[str, Any]:
     """The reply to a bad request."""
     reply: dict[str, Any] = {"message": message, "error": code}
     if code != TOO_LONG:
@@ -186,17 +186,17 @@ def failure(code: int, message: str) -> dict[str, Any]:
     return reply
 
 
-def sigma_answer(verdict: Verdict, context: Context, at: float) -> dict[str, Any]:
+def sigma_reply_member(verdict: Verdict, context: Context, at: float) -> dict[str, Any]:
     """The member `sigma` of a reply: `alert` and `output` for the verdict of the Sigma rules."""
     return {"alert": verdict.is_alert, "output": log_test_object(verdict, context, f"{int(at)}.0")}
 
 
-def too_long() -> dict[str, Any]:
+def request_too_long_reply() -> dict[str, Any]:
     """The reply to a request of more than MAX_REQUEST_BYTES."""
-    return failure(TOO_LONG, "(7315): Failure to receive message: size is bigger than expected")
+    return error_reply(TOO_LONG, "(7315): Failure to receive message: size is bigger than expected")
 
 
-def not_loaded(faults: Sequence[Diagnostic], warnings: Sequence[str] = ()) -> dict[str, Any]:
+def broken_ruleset_reply(faults: Sequence[Diagnostic], warnings: Sequence[str] = ()) -> dict[str, Any]:
     """The reply when the ruleset is broken, with its faults."""
     messages = [*warnings, *(f"ERROR: {fault}" for fault in faults if not fault.is_warning)]
     messages = [*messages[: MAX_MESSAGES - 1], "ERROR: (7311): Failure to initializing session"]
@@ -273,7 +273,7 @@ class LogTestSessions:
         """The reply to one log. `now` is monotonic, `at` is seconds since 1970."""
         session.used_at = now
         self._sessions.move_to_end(session.token)
-        return self._reply(session, request, at)
+        return self._build_reply(session, request, at)
 
     def analyze_once(self, program: Program) -> Callable[[Process, float], dict[str, Any]]:
         """Returns a function that analyzes logs in a private session, each at seconds since 1970."""
@@ -281,9 +281,9 @@ class LogTestSessions:
             program, host_name=self._host_name, is_log_test=True, memory_bytes=SESSION_BYTES
         )
         session = LogTestSession("", analyzer, 0.0)
-        return lambda request, at: self._reply(session, request, at)
+        return lambda request, at: self._build_reply(session, request, at)
 
-    def _reply(self, session: LogTestSession, request: Process, at: float) -> dict[str, Any]:
+    def _build_reply(self, session: LogTestSession, request: Process, at: float) -> dict[str, Any]:
         first = session.messages[:]
         session.messages.clear()
         arrival = Arrival(queue="1", location=request.location, message=request.log, at=at)
@@ -305,7 +305,7 @@ class LogTestSessions:
         if request.wants_trace:
             data["trace"] = explain_values(verdict, trace)
         if verdict.sigma is not None:
-            data["sigma"] = sigma_answer(verdict.sigma, self._context, at)
+            data["sigma"] = sigma_reply_member(verdict.sigma, self._context, at)
         data["alert"] = verdict.is_alert
         data["codemsg"] = int(any(text.startswith("WARNING") for text in data.get("messages", ())))
         return {"error": 0, "data": data}

@@ -63,25 +63,29 @@ class LogTestServer:
         mask = os.umask(SOCKET_MODE_MASK)
         try:
             with short_socket_path(self._path) as name:
-                server = await asyncio.start_unix_server(self._serve, name, limit=logtest.MAX_REQUEST_BYTES)
+                server = await asyncio.start_unix_server(
+                    self._serve_connection, name, limit=logtest.MAX_REQUEST_BYTES
+                )
         finally:
             os.umask(mask)
         try:
             async with server:
-                await every(self._clock, sweep_every_s, self._sweep, stop, name="log test sweep")
+                await every(
+                    self._clock, sweep_every_s, self._expire_idle_sessions, stop, name="log test sweep"
+                )
         finally:
             self._path.unlink(missing_ok=True)
 
-    async def _sweep(self) -> None:
+    async def _expire_idle_sessions(self) -> None:
         self._sessions.sweep(self._clock.monotonic())
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if self._waiting >= MAX_CONNECTIONS:
             writer.close()
             return
         self._waiting += 1
         try:
-            reply = await self._reply_to(reader)
+            reply = await self._read_and_process_request(reader)
             if reply is not None:
                 text = encode_json(reply)
                 writer.write(len(text).to_bytes(LENGTH_BYTES, "little") + text)
@@ -93,18 +97,18 @@ class LogTestServer:
             self._waiting -= 1
             writer.close()
 
-    async def _reply_to(self, reader: asyncio.StreamReader) -> dict[str, Any] | None:
+    async def _read_and_process_request(self, reader: asyncio.StreamReader) -> dict[str, Any] | None:
         async with asyncio.timeout(REQUEST_WITHIN_S):
             length = int.from_bytes(await reader.readexactly(LENGTH_BYTES), "little")
             if length == 0:
                 return None
             if length > logtest.MAX_REQUEST_BYTES:
-                return logtest.too_long()
+                return logtest.request_too_long_reply()
             text = await reader.readexactly(length)
         try:
             return await self.answer(logtest.read_request(text))
         except BadRequest as error:
-            return logtest.failure(error.code, error.message)
+            return logtest.error_reply(error.code, error.message)
 
     async def answer(self, request: Process | Remove) -> dict[str, Any]:
         """The reply to a valid request."""
@@ -116,14 +120,16 @@ class LogTestServer:
             if request.token is not None:
                 warnings.append(f"WARNING: (7003): '{request.token}' token expires")
             try:
-                program = await self._program()
+                program = await self._load_program()
             except (RuleError, ConfigError) as error:
-                return logtest.not_loaded(error.faults, warnings)
+                return logtest.broken_ruleset_reply(error.faults, warnings)
             session = self._sessions.open(self._new_token(), program, warnings, self._clock.monotonic())
         at = self._clock.now().timestamp()
         return self._sessions.process(session, request, self._clock.monotonic(), at)
 
-    async def try_out(self, program: Program, requests: Sequence[Process]) -> list[dict[str, Any]]:
+    async def try_unsaved_ruleset(
+        self, program: Program, requests: Sequence[Process]
+    ) -> list[dict[str, Any]]:
         """The replies to logs by a ruleset that is not saved. Other work of the node runs between two logs."""
         analyze = self._sessions.analyze_once(program)
         replies = []
@@ -138,7 +144,7 @@ class LogTestServer:
             if self._sessions.find(token) is None:
                 return token
 
-    async def _program(self) -> Program:
+    async def _load_program(self) -> Program:
         async with self._loading:
             source = await asyncio.to_thread(self._read)
             if self._compiled is None or self._compiled[0] != source:

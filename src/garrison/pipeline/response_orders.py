@@ -61,7 +61,11 @@ class RuleOrders:
         """
         ordered = self._responses.of(verdict)
         if earlier is not None:
-            ordered = tuple(each for each in ordered if each not in self._responses.of(earlier))
+            ordered = tuple(
+                active_response
+                for active_response in ordered
+                if active_response not in self._responses.of(earlier)
+            )
         if not ordered:
             return
         agent, now = verdict.event.agent_id.decode("latin-1"), self._clock.monotonic()

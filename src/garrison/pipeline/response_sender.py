@@ -24,7 +24,7 @@ from garrison.core.log import printable
 from garrison.core.tasks import Stop, TaskSet
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire import control
-from garrison.wire.response_order import decode_refusal, encode_table, order_for
+from garrison.wire.response_order import decode_refusal, encode_table, select_payload_for_version
 
 MAX_ORDERS = 4_096
 """Orders in progress."""
@@ -41,9 +41,11 @@ MAX_TRIES, RETRY_AFTER_S = 5, 1.0
 log = logging.getLogger(__name__)
 
 
-def table_of(config: RespondingConfig) -> bytes:
+def encode_ar_conf(config: RespondingConfig) -> bytes:
     """The content of `ar.conf` for these responses."""
-    return encode_table((each.name, each.executable, each.timeout_s) for each in config.responses).encode()
+    return encode_table(
+        (response.name, response.executable, response.timeout_s) for response in config.responses
+    ).encode()
 
 
 class ResponseSender:
@@ -61,7 +63,7 @@ class ResponseSender:
         self._status_table = status_table
         self._clock = clock
         self._own = Responder(
-            home, clock, _write_log, restart, lambda name, why: self._miss(name, MANAGER, why)
+            home, clock, _write_log, restart, lambda name, why: self._record_lost_response(name, MANAGER, why)
         )
         self._task_set = TaskSet("responses")
         self._sending = asyncio.Semaphore(MAX_SENDING)
@@ -79,15 +81,15 @@ class ResponseSender:
     def take(self, order: ResponseOrder) -> None:
         """Carries out the order in the background. It is dropped and counted when too many are in progress."""
         if len(self._task_set) >= MAX_ORDERS or self._of_target[order.target] >= MAX_OF_TARGET:
-            self._miss(order.name, order.target, "too many orders are in progress")
+            self._record_lost_response(order.name, order.target, "too many orders are in progress")
             return
         self._of_target[order.target] += 1
-        self._task_set.start(self._carry_out(order), name=order.name)
+        self._task_set.start(self._execute_response(order), name=order.name)
 
-    def note_refusal(self, agent: str, text: bytes) -> None:
+    def record_refusal_event(self, agent: str, text: bytes) -> None:
         """Counts an order that an agent reports as not carried out. `text` is an event from REFUSAL_LOCATION."""
         if refusal := decode_refusal(text):
-            self._miss(refusal[0], agent, refusal[1])
+            self._record_lost_response(refusal[0], agent, refusal[1])
 
     def request_dump(self, request: DumpRequest) -> None:
         """Asks an agent for all results of a policy in the background. A dropped request is repeated at the next scan."""
@@ -96,7 +98,7 @@ class ResponseSender:
 
     async def _send_dump_request(self, request: DumpRequest) -> None:
         message = control.encode_assessment_request(request.policy, is_first=request.is_first)
-        await self._sent(lambda: [(message, [request.agent])])
+        await self._send_with_retry(lambda: [(message, [request.agent])])
 
     async def run(self, stop: Stop) -> None:
         """Runs until `stop`, then reverts the responses that are active on this host."""
@@ -105,25 +107,27 @@ class ResponseSender:
         await self._task_set.end()
         await self._own.end()
 
-    async def _carry_out(self, order: ResponseOrder) -> None:
+    async def _execute_response(self, order: ResponseOrder) -> None:
         try:
-            reached = await self._reach(order)
+            reached = await self._deliver_to_targets(order)
         finally:
             self._of_target[order.target] -= 1
             if not self._of_target[order.target]:
                 del self._of_target[order.target]
         self.sent += reached
         if not reached:
-            self._miss(order.name, order.target, "the agent is not connected, or its node does not answer")
+            self._record_lost_response(
+                order.name, order.target, "the agent is not connected, or its node does not answer"
+            )
 
-    async def _reach(self, order: ResponseOrder) -> int:
+    async def _deliver_to_targets(self, order: ResponseOrder) -> int:
         """Number of agents and hosts that got the order."""
         if order.target == MANAGER:
             self._own.respond(order.payload)
             return 1
-        return await self._sent(lambda: self._messages(order))
+        return await self._send_with_retry(lambda: self._build_messages(order))
 
-    async def _sent(self, messages: Callable[[], Iterable[tuple[bytes, Collection[str]]]]) -> int:
+    async def _send_with_retry(self, messages: Callable[[], Iterable[tuple[bytes, Collection[str]]]]) -> int:
         """Sends messages to agents, and returns the number of agents that got one. Retries while none does."""
         reached = 0
         for _ in range(MAX_TRIES):
@@ -135,21 +139,21 @@ class ResponseSender:
             await self._clock.sleep(RETRY_AFTER_S)
         return reached
 
-    def _messages(self, order: ResponseOrder) -> Iterable[tuple[bytes, Collection[str]]]:
+    def _build_messages(self, order: ResponseOrder) -> Iterable[tuple[bytes, Collection[str]]]:
         """The messages with their agents, because agents of different versions read different forms."""
         if order.target == ALL:
-            found = [status for status in self._status_table.all() if status.is_live]
+            live_statuses = [status for status in self._status_table.all() if status.is_live]
         else:
             status = self._status_table.get(order.target)
-            found = [status] if status is not None and status.is_live else []
+            live_statuses = [status] if status is not None and status.is_live else []
         groups: dict[bytes, list[str]] = {}
-        for status in found:
-            payload = order_for(status.version, order.payload, order.old)
+        for status in live_statuses:
+            payload = select_payload_for_version(status.version, order.payload, order.old)
             if payload is not None:
                 groups.setdefault(payload, []).append(status.id)
         return [(control.encode_execd(payload), identities) for payload, identities in groups.items()]
 
-    def _miss(self, name: str, target: str, why: str) -> None:
+    def _record_lost_response(self, name: str, target: str, why: str) -> None:
         self.missed += 1
         if self._log_limit.allows(target, self._clock.monotonic()):
             log.warning("Active response %s for %s is lost: %s", printable(name), target, printable(why))

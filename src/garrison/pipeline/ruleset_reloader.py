@@ -16,7 +16,7 @@ from collections.abc import Callable, Mapping
 from garrison.analysis.memory_store import MemoryStore
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer, build_form
-from garrison.analysis.state import State, new_state, transferred
+from garrison.analysis.state import State, new_state, transfer_state
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
@@ -25,7 +25,12 @@ from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import Stop, Wakeup, every
 from garrison.hosts.previous_state import StoredStates
 from garrison.hosts.schema import store_path
-from garrison.pipeline.gaps import cut_problems, left_out_problems, output_problems, response_problems
+from garrison.pipeline.gaps import (
+    left_out_problems,
+    memory_eviction_problems,
+    output_problems,
+    response_problems,
+)
 from garrison.pipeline.ruleset_store import LAST_GOOD, RulesetStore
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
@@ -77,11 +82,11 @@ class RulesetReloader(FollowedRuleset):
         self._check_ruleset(config)
         self._logged_cut_at = self._next_log_at = 0.0
         state.modules.former = StoredStates(store_path(home.root))
-        self.analyzer = self._made(self.program, state)
+        self.analyzer = self._make_analyzer(self.program, state)
         self.swap: Callable[[Analyzer], None] = lambda analyzer: None
         log.info("Ruleset loaded: %d rules; the analysis is %s", self.program.rule_count, build_form())
 
-    def _made(self, program: Program, state: State) -> Analyzer:
+    def _make_analyzer(self, program: Program, state: State) -> Analyzer:
         return Analyzer(program, host_name=self._host_name, state=state)
 
     def _check_ruleset(self, config: ManagerConfig) -> None:
@@ -120,7 +125,7 @@ class RulesetReloader(FollowedRuleset):
 
     def problems(self, at: float) -> tuple[str, ...]:
         """Return the gaps in detection, each as "fault: remedy". `at` is the time in seconds since 1970."""
-        return (*self._ruleset_problems, *cut_problems(self.analyzer.state.table.cuts(), at))
+        return (*self._ruleset_problems, *memory_eviction_problems(self.analyzer.state.table.cuts(), at))
 
     # -- reloading
 
@@ -137,9 +142,9 @@ class RulesetReloader(FollowedRuleset):
                 self._check_ruleset(config)
                 return False
             self.config = config
-            state = transferred(self.analyzer.state, self.program, program, _memory_bytes(config))
+            state = transfer_state(self.analyzer.state, self.program, program, _memory_bytes(config))
             self.program = program
-            self.analyzer = self._made(program, state)
+            self.analyzer = self._make_analyzer(program, state)
             self.swap(self.analyzer)
             self._check_ruleset(config)
         log.info("Ruleset reloaded: %d rules", program.rule_count)
@@ -151,19 +156,19 @@ class RulesetReloader(FollowedRuleset):
         """Saves new memory until `stop`, and once more at the end."""
 
         async def save_and_report() -> None:
-            self._log_cuts(clock.monotonic())
+            self._log_memory_evictions(clock.monotonic())
             await self.save()
 
         await every(clock, SAVE_EVERY_S, save_and_report, stop, name="memory")
         await self.save()
 
-    def _log_cuts(self, now: float) -> None:
+    def _log_memory_evictions(self, now: float) -> None:
         if now < self._next_log_at:
             return
         cuts = [cut for cut in self.analyzer.state.table.cuts() if cut.at > self._logged_cut_at]
         if cuts:
             self._logged_cut_at, self._next_log_at = max(cut.at for cut in cuts), now + LOG_CUTS_EVERY_S
-            for problem in cut_problems(cuts, self._logged_cut_at):
+            for problem in memory_eviction_problems(cuts, self._logged_cut_at):
                 log.warning("%s", problem)
 
     async def save(self) -> None:

@@ -22,7 +22,7 @@ from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.core.errors import Diagnostic, RuleError, StoreError
 from garrison.core.files import write_atomic
-from garrison.core.garbage import no_collection
+from garrison.core.garbage import gc_disabled
 from garrison.core.log import ProgramAdapter
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
@@ -57,7 +57,7 @@ class RulesetStore:
         """
         source = self._source(config)
         try:
-            with no_collection():
+            with gc_disabled():
                 program = compile_program(source, parsed=PARSED)
         except RuleError as error:
             self._log_errors(error)
@@ -72,7 +72,7 @@ class RulesetStore:
                 "%d starter rules have another id, because your rules use theirs; see garrison check-rules",
                 len(program.moved_ids),
             )
-        self._keep(source)
+        self._save_last_good_copy(source)
         return program
 
     def first(self, config: ManagerConfig) -> Program:
@@ -82,7 +82,7 @@ class RulesetStore:
         except RuleError:
             fault = self.fault
         source = self._source(config)
-        copy = self._kept(source.thresholds)
+        copy = self._load_last_good_copy(source.thresholds)
         if copy is not None:
             try:
                 program = compile_program(copy)
@@ -94,7 +94,8 @@ class RulesetStore:
                 return program
         rest = compile_usable(source)
         self.fault = (
-            f"{fault}; rules and decoders of {_listed(rest.left_out)} are left out until the error is fixed"
+            f"{fault}; rules and decoders of {_format_path_list(rest.left_out)} are left out until the "
+            "error is fixed"
         )
         log.error("%s", self.fault)
         return rest.program
@@ -105,14 +106,14 @@ class RulesetStore:
 
     def _log_errors(self, error: RuleError) -> None:
         errors = [fault for fault in error.faults if not fault.is_warning]
-        self.faults = tuple(str(each) for each in errors[:MAX_LOGGED])
+        self.faults = tuple(str(diagnostic) for diagnostic in errors[:MAX_LOGGED])
         for line in self.faults:
             log.error("%s", line)
-        self.fault = f"the ruleset is broken ({_summary(errors)})"
+        self.fault = f"the ruleset is broken ({_summarize_errors(errors)})"
 
     # -- the last good copy
 
-    def _keep(self, source: Source) -> None:
+    def _save_last_good_copy(self, source: Source) -> None:
         content = orjson.dumps(_as_json(source))
         try:
             if self._copy.is_file() and self._copy.read_bytes() == content:
@@ -122,7 +123,7 @@ class RulesetStore:
         except (OSError, StoreError) as error:
             log.warning("This ruleset could not be copied for a later start: %s", error)
 
-    def _kept(self, thresholds: Thresholds) -> Source | None:
+    def _load_last_good_copy(self, thresholds: Thresholds) -> Source | None:
         """The last good copy with the current thresholds; None when it cannot be read."""
         try:
             if self._copy.stat().st_size > MAX_COPY_BYTES:
@@ -175,12 +176,12 @@ def _from_json(value: Any, thresholds: Thresholds) -> Source:
     )
 
 
-def _summary(errors: list[Diagnostic]) -> str:
+def _summarize_errors(errors: list[Diagnostic]) -> str:
     paths = list(dict.fromkeys(fault.path for fault in errors))
-    count = f"{len(errors)} error{'s' if len(errors) > 1 else ''} in {_listed(tuple(paths))}"
+    count = f"{len(errors)} error{'s' if len(errors) > 1 else ''} in {_format_path_list(tuple(paths))}"
     return f"{count}; first: {errors[0]}" if errors else "no fault is known"
 
 
-def _listed(paths: tuple[str, ...]) -> str:
+def _format_path_list(paths: tuple[str, ...]) -> str:
     more = f" and {len(paths) - 3} more" if len(paths) > 3 else ""
     return ", ".join(paths[:3]) + more

@@ -30,7 +30,7 @@ from garrison.ingest.wal import (
     check_owner,
     journal_folder,
 )
-from garrison.pipeline.event_batch import Event, event_of
+from garrison.pipeline.event_batch import Event, to_event
 from garrison.registry.model import Agent
 from garrison.wire import agent_message
 from garrison.wire.receipts import split_number
@@ -71,7 +71,7 @@ class NodeWals:
         self._agent_of = agent_of
         self._ban = ban
         self._clock = clock
-        self._folders = {journal_folder(home, each) for each in WalMode}  # the mode may have changed
+        self._folders = {journal_folder(home, wal_mode) for wal_mode in WalMode}  # the mode may have changed
         self._syslog = WriteAheadLog(home, mode, "syslog", clock)
         self._api = WriteAheadLog(home, mode, "api", clock)
         self._fatal_texts: set[bytes] = set()
@@ -128,21 +128,21 @@ class NodeWals:
     def recover(self, writer: str = "*") -> int:
         """Return the number of messages that an ended writer left, and have `run` replay them."""
         count = 0
-        for path in self._files(writer):
+        for path in self._list_writer_files(writer):
             self._left.append(path)
             with contextlib.suppress(OSError):  # the replay reports it
                 count += sum(len(record.messages) for record in LeftSegment(path).records)
         self._wakeup.set()
         return count
 
-    def _files(self, writer: str) -> list[Path]:
+    def _list_writer_files(self, writer: str) -> list[Path]:
         """The writer's files that do not wait for a replay, oldest first."""
-        found: set[Path] = set()
+        paths: set[Path] = set()
         for folder in self._folders:
             with contextlib.suppress(OSError):  # missing, or the writer reports it
                 check_owner(folder)
-                found.update(folder.glob(f"[0-9]*-{writer}"))
-        return sorted(found - set(self._left), key=lambda path: path.name)
+                paths.update(folder.glob(f"[0-9]*-{writer}"))
+        return sorted(paths - set(self._left), key=lambda path: path.name)
 
     async def run(self, stop: Stop) -> None:
         """Replay the recovered journals until `stop`. The agents' keys must be loaded."""
@@ -153,7 +153,7 @@ class NodeWals:
                 continue
             path = self._left[0]
             try:
-                if not await self._replay(LeftSegment(path), stop):
+                if not await self._replay_segment(LeftSegment(path), stop):
                     return
                 path.unlink()
             except OSError as error:
@@ -161,22 +161,22 @@ class NodeWals:
                 log.error("%s", self._fault)
             self._left.popleft()
 
-    async def _replay(self, segment: LeftSegment, stop: Stop) -> bool:
+    async def _replay_segment(self, segment: LeftSegment, stop: Stop) -> bool:
         """True when all events of the segment are written; False after `stop`."""
         queue = "1" if segment.path.name.endswith("-api") else "2"
-        events = [event for record in segment.records for event in self._events(record, queue)]
+        events = [event for record in segment.records for event in self._decode_events(record, queue)]
         if segment.damaged_bytes:
             self.skipped += 1
             log.error("The last %d bytes of %s are damaged and skipped.", segment.damaged_bytes, segment.path)
         done, suspect_end = segment.replayed, min(segment.replaying, len(events))
         if suspect_end - done == 1:
-            self._set_aside(events[done])
+            self._quarantine_event(events[done])
             done += 1
         step = -((done - suspect_end) // STEPS)
         if done < len(events):
             log.info("Replaying %d events of the event journal.", len(events) - done)
         while done < len(events):
-            end = min(done + step, suspect_end) if done < suspect_end else _step_end(events, done)
+            end = min(done + step, suspect_end) if done < suspect_end else _find_step_end(events, done)
             written = asyncio.Event()
             segment.note(done, end)
             self._analysis.offer_agentless(events[done:end])
@@ -188,22 +188,22 @@ class NodeWals:
             done = end
         return True
 
-    def _events(self, record: WalRecord, queue: str) -> Iterator[Event]:
+    def _decode_events(self, record: WalRecord, queue: str) -> Iterator[Event]:
         if not record.is_sealed:
             yield from ((queue, record.source.encode(), line, record.at, b"") for line in record.messages)
             return
         agent, unreadable = self._agent_of(record.source), 0
-        for message in _decrypted(agent, record.messages):
+        for message in _decrypt_envelopes(agent, record.messages):
             if agent is None or message is None:
                 unreadable += 1
             elif event := read_event(agent, *split_number(message), record.at):
-                yield event_of(event)
+                yield to_event(event)
         if unreadable:
             self.skipped += unreadable
             text = "%d messages in the event journal are skipped, because no key of agent '%s' opens them."
             log.warning(text, unreadable, printable(record.source))
 
-    def _set_aside(self, event: Event) -> None:
+    def _quarantine_event(self, event: Event) -> None:
         queue, location, message, at, identity = event
         self.skipped += 1
         self._ban(identity)
@@ -225,7 +225,7 @@ class NodeWals:
 
         def delete() -> None:
             with contextlib.suppress(OSError):  # a file that stays is replayed
-                for path in self._files("acceptor*"):
+                for path in self._list_writer_files("acceptor*"):
                     path.unlink()
 
         if has_all_events and self.replayed.is_set() and not self._fault:
@@ -238,7 +238,7 @@ class NodeWals:
                 folder.rmdir()
 
 
-def _step_end(events: Sequence[Event], first: int) -> int:
+def _find_step_end(events: Sequence[Event], first: int) -> int:
     size_bytes = 0
     for place in range(first, len(events)):
         size_bytes += len(events[place][2])
@@ -247,13 +247,13 @@ def _step_end(events: Sequence[Event], first: int) -> int:
     return len(events)
 
 
-def _decrypted(agent: Agent | None, envelopes: Sequence[bytes]) -> Iterator[bytes | None]:
+def _decrypt_envelopes(agent: Agent | None, envelopes: Sequence[bytes]) -> Iterator[bytes | None]:
     """The message of each envelope, or None."""
-    key = agent_message.derive(agent.entry) if agent is not None else None
+    key = agent_message.derive_channel_key(agent.entry) if agent is not None else None
     for envelope in envelopes:
         try:
-            found = agent_message.classify(envelope)
-            if not isinstance(found, agent_message.ClearPing):
-                yield agent_message.open_envelope(found.rest, key).message if key else None
+            classified = agent_message.classify_envelope(envelope)
+            if not isinstance(classified, agent_message.ClearPing):
+                yield agent_message.open_envelope(classified.rest, key).message if key else None
         except agent_message.OpenFailure:
             yield None

@@ -13,7 +13,7 @@ from typing import Generic, TypeVar
 
 from garrison.config.home import Home
 from garrison.core.clock import SystemClock
-from garrison.core.garbage import collect_rarely
+from garrison.core.garbage import reduce_gc_frequency
 from garrison.core.process import begin_child
 from garrison.core.tasks import Stop
 from garrison.processes.control_link import ControlLink
@@ -27,13 +27,13 @@ FORCED_END_AFTER_S = 30
 """Time for a child to end after the hub is gone."""
 
 
-def begin_process() -> None:
+def init_child_process() -> None:
     """Prepare a child of the hub. It talks on its own two streams, so it closes the general channel."""
     begin_child().connection.close()
-    collect_rarely()
+    reduce_gc_frequency()
 
 
-def begin_logs(home: Home) -> None:
+def init_child_logs(home: Home) -> None:
     """Opens the node's logs."""
     open_logs(home, to_terminal="GARRISON_BACKGROUND" not in os.environ)
 

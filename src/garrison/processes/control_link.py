@@ -69,7 +69,7 @@ class ControlLink(asyncio.Protocol):
             return
         transport.write(encode_frame(messages.encode_message(message)))
         if transport.get_write_buffer_size() > MAX_WAITING_BYTES:
-            self._break("it does not read")
+            self._abort_link("it does not read")
 
     async def ask(self, request: Request) -> Value:
         """The answer of the other process; `ProcessUnavailable` when there is none."""
@@ -120,14 +120,14 @@ class ControlLink(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         try:
             for content in self._reader.feed(data):
-                self._take(self._decode(content))
+                self._dispatch_message(self._decode(content))
         except PeerError as error:
-            self._break(error.reason)
+            self._abort_link(error.reason)
 
-    def _take(self, message: Message) -> None:
+    def _dispatch_message(self, message: Message) -> None:
         match message:
             case AskChild(number=number, question=question):
-                self._task_set.start(self._reply(number, question), name="answer")
+                self._task_set.start(self._reply_to_request(number, question), name="answer")
             case ChildAnswer(number=number, value=value):
                 future = self._open.get(number)
                 if future is not None and not future.done():
@@ -139,7 +139,7 @@ class ControlLink(asyncio.Protocol):
             case _:
                 self._receive(message)
 
-    async def _reply(self, number: int, request: Request) -> None:
+    async def _reply_to_request(self, number: int, request: Request) -> None:
         try:
             value = await self._answer(request)
         except GarrisonError as error:
@@ -159,7 +159,7 @@ class ControlLink(asyncio.Protocol):
         self.closed.set()
         self._lost(self._why or (str(error) if error is not None else ""))
 
-    def _break(self, why: str) -> None:
+    def _abort_link(self, why: str) -> None:
         if not self._why:
             self._why = why
             log.error("The link to another process of this node is cut: %s.", why)

@@ -139,43 +139,43 @@ class EventReceiver(asyncio.Protocol):
         try:
             self._batches.extend(self._reader.feed(data))
         except PeerError as error:
-            self._break(error)
+            self._abort_stream(error)
             return
         if not self._is_busy:
-            self._next()
+            self._deliver_next_batch()
 
-    def _next(self) -> None:
+    def _deliver_next_batch(self) -> None:
         """Passes on one batch. Other work of the event loop runs before the next one."""
         self._is_busy = False
         if self._batches:
             try:
                 has_room = self._take(self._batches.popleft())
             except PeerError as error:
-                self._break(error)
+                self._abort_stream(error)
                 return
             if not has_room:
                 self._is_busy = True
                 self._pause()
-                self._task_set.start(self._wait(), name="room")
+                self._task_set.start(self._deliver_when_ready(), name="room")
                 return
         if self._batches:
             self._is_busy = True
             self._pause()
-            asyncio.get_running_loop().call_soon(self._next)
+            asyncio.get_running_loop().call_soon(self._deliver_next_batch)
         elif self._is_over:
             self.closed.set()
         elif self._transport is not None:
             self._transport.resume_reading()
 
-    async def _wait(self) -> None:
+    async def _deliver_when_ready(self) -> None:
         await self._room()
-        self._next()
+        self._deliver_next_batch()
 
     def _pause(self) -> None:
         if self._transport is not None:
             self._transport.pause_reading()
 
-    def _break(self, error: PeerError) -> None:
+    def _abort_stream(self, error: PeerError) -> None:
         log.error("A stream of events between processes of this node is cut: %s.", error.reason)
         self._batches.clear()
         if self._transport is not None:

@@ -56,18 +56,18 @@ def plan_processes(limits: MachineLimits, options: InternalOptions) -> ProcessPl
         max(64, (limits.memory_bytes - NODE_BYTES) // AGENT_BYTES) if limits.memory_bytes else by_files
     )
     maximum = min(by_files, by_memory)
-    found = min(maximum, wanted) if wanted else maximum
+    agent_limit = min(maximum, wanted) if wanted else maximum
     analyzers = options.garrison_analyzers or 0
     return ProcessPlan(
         acceptors=acceptors,
         analyzers=analyzers,
-        max_agents=found,
-        words=_words(limits, acceptors, analyzers, found),
-        warning=_warning(wanted, by_files, by_memory),
+        max_agents=agent_limit,
+        words=_describe_plan(limits, acceptors, analyzers, agent_limit),
+        warning=_format_limit_warning(wanted, by_files, by_memory),
     )
 
 
-def _words(limits: MachineLimits, acceptors: int, analyzers: int, maximum: int) -> str:
+def _describe_plan(limits: MachineLimits, acceptors: int, analyzers: int, maximum: int) -> str:
     memory = (
         f"{limits.memory_bytes / (1 << 30):.1f} GiB of memory" if limits.memory_bytes else "unknown memory"
     )
@@ -79,7 +79,7 @@ def _words(limits: MachineLimits, acceptors: int, analyzers: int, maximum: int) 
     )
 
 
-def _warning(wanted: int, by_files: int, by_memory: int) -> str:
+def _format_limit_warning(wanted: int, by_files: int, by_memory: int) -> str:
     if wanted > by_files:
         return (
             f"garrison.max_agents is {wanted}, the limit of open files allows {by_files}: raise it (LimitNOFILE, "

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 
 from garrison.config.home import Home
-from garrison.core.log import ClusterFormatter, OssecFormatter, add_file, add_stderr
+from garrison.core.log import ClusterFormatter, OssecFormatter, add_file_handler, add_stderr_handler
 
 IGNORED_LINE = "returning true from eof_received() has no effect when using ssl"
 """The event loop logs this harmless line for each TLS connection that the engine closes."""
@@ -20,10 +20,10 @@ def open_logs(home: Home, *, to_terminal: bool) -> None:
     loop = logging.getLogger("asyncio")
     loop.propagate = False
     loop.addFilter(lambda record: record.msg != IGNORED_LINE)
-    for each in (root, loop):
-        add_file(each, home.ossec_log, OssecFormatter("wazuh-managerd"))
-    add_file(cluster, home.cluster_log, ClusterFormatter())
+    for target_logger in (root, loop):
+        add_file_handler(target_logger, home.ossec_log, OssecFormatter("wazuh-managerd"))
+    add_file_handler(cluster, home.cluster_log, ClusterFormatter())
     if to_terminal:
-        for each in (root, loop):
-            add_stderr(each, OssecFormatter("wazuh-managerd"))
-        add_stderr(cluster, ClusterFormatter())
+        for target_logger in (root, loop):
+            add_stderr_handler(target_logger, OssecFormatter("wazuh-managerd"))
+        add_stderr_handler(cluster, ClusterFormatter())

@@ -19,7 +19,7 @@ from typing import Any
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ConfigError, Diagnostic
-from garrison.core.process import ChildProcess, exit_text, spawn
+from garrison.core.process import ChildProcess, describe_exit_code, spawn
 from garrison.core.tasks import Backoff, Stop, first_of, pause, start
 from garrison.processes.control_link import Answering, ControlLink
 from garrison.processes.messages import ChildFailed, EndChild, Message
@@ -99,7 +99,7 @@ class Child:
         while not stop.is_set():
             began = self._clock.monotonic()
             try:
-                await self._live(stop)
+                await self._run_one_process(stop)
             except OSError as error:
                 log.error("%s cannot be started: %s", self.role.name.capitalize(), error.strerror or error)
             if self.failure:
@@ -111,7 +111,7 @@ class Child:
                 self._backoff.reset()
             await pause(self._clock, self._backoff.next_s(), stop)
 
-    async def _live(self, stop: Stop) -> None:
+    async def _run_one_process(self, stop: Stop) -> None:
         """Runs one process from its start to its end."""
         control, control_there = socket.socketpair()
         try:
@@ -136,25 +136,25 @@ class Child:
         self.starts += 1
         self._last_message_at = self._clock.monotonic()
         loop = asyncio.get_running_loop()
-        link = ControlLink(self.role.message_union, self._receive, self._answer, lambda why: None)
+        link = ControlLink(self.role.message_union, self._handle_message, self._answer, lambda why: None)
         await loop.create_unix_connection(lambda: link, sock=control)
         await loop.create_unix_connection(self._events, sock=events)
         self.link = link
         link.send(self._begin())
-        code = await self._watch(process, link, stop)
+        code = await self._watch_process(process, link, stop)
         self.link, self._process = None, None
         if not stop.is_set() and not self.failure:
-            self._ended(exit_text(code))
+            self._ended(describe_exit_code(code))
         await link.end()
 
-    def _receive(self, message: Message) -> None:
+    def _handle_message(self, message: Message) -> None:
         self._last_message_at = self._clock.monotonic()
         if isinstance(message, ChildFailed):
             self.failure = message.reason
             return
         self._on_message(message)
 
-    async def _watch(self, process: ChildProcess, link: ControlLink, stop: Stop) -> int:
+    async def _watch_process(self, process: ChildProcess, link: ControlLink, stop: Stop) -> int:
         """Return the return code of the process. Ends it when it is silent, when its stream is cut, or at `stop`."""
         gone = start(process.wait(), name=f"{self.role.name}.gone")
         try:

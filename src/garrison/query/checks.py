@@ -71,7 +71,7 @@ class Check:
     wanted: tuple[Any, ...]
 
 
-def check_of(clause: Clause, kind: FieldKind, dialect: Dialect, at: datetime | None) -> Check:
+def compile_clause(clause: Clause, kind: FieldKind, dialect: Dialect, at: datetime | None) -> Check:
     """Return the check of a clause. Raises `QueryError`.
 
     `at` is the present time for spans such as `7d`; without it they are refused.
@@ -97,19 +97,19 @@ def check_of(clause: Clause, kind: FieldKind, dialect: Dialect, at: datetime | N
             return Check(quantifier, op, Reading.SECONDS, (seconds,))
         if kind is FieldKind.MANY and op != "=":
             raise OperatorError(f"'{op}' cannot be used with {clause.field}, which has several values")
-        if kind is FieldKind.VERSION and (version := version_of(value)) is not None:
+        if kind is FieldKind.VERSION and (version := parse_version(value)) is not None:
             return Check(quantifier, op, Reading.VERSION, (version,))
         if kind is FieldKind.NUMBER or (kind is FieldKind.ANY and op != "="):
-            if (number := number_of(value)) is not None:
+            if (number := parse_number(value)) is not None:
                 return Check(quantifier, op, Reading.NUMBER, (number,))
             if kind is FieldKind.NUMBER and dialect.is_extended:
                 raise QueryError(f"{clause.field} is a number, and '{value[:60]}' is not")
-    wanted = spellings(value, op) if dialect.is_extended else (value,)
+    wanted = value_spellings(value, op) if dialect.is_extended else (value,)
     reading = Reading.DATE_TEXT if kind is FieldKind.DATE else Reading.LOWER_CASE
     return Check(quantifier, op, reading, tuple(text.lower() for text in wanted))
 
 
-def spellings(value: str, op: str) -> tuple[str, ...]:
+def value_spellings(value: str, op: str) -> tuple[str, ...]:
     """Return the forms of a value in records. Windows events double each backslash, and map IPv4 addresses to IPv6."""
     if op == "=" and _IPV4.fullmatch(value):
         return value, MAPPED_PREFIX + value
@@ -130,7 +130,7 @@ def pattern_parts(pattern: str, literal: Callable[[str], str], any_character: st
     return parts
 
 
-def number_of(text: str) -> float | None:
+def parse_number(text: str) -> float | None:
     """Return the decimal number in `text`; None for any other text. Whole numbers of 64 bits, like inodes, stay exact."""
     if not _NUMBER.fullmatch(text):
         return None
@@ -138,13 +138,13 @@ def number_of(text: str) -> float | None:
 
 
 @lru_cache(maxsize=4096)
-def version_of(text: str) -> tuple[int, ...] | None:
+def parse_version(text: str) -> tuple[int, ...] | None:
     """Return the number parts of `4.14.7`, `v4.14.7` or `Wazuh v4.14.7`; None when there are none."""
     match = re.search(r"([0-9]{1,9})(?:\.([0-9]{1,9}))?(?:\.([0-9]{1,9}))?", text)
     return None if match is None else tuple(int(part) for part in match.groups() if part is not None)
 
 
-def seconds_of(text: str) -> float | None:
+def parse_unix_time(text: str) -> float | None:
     """Return the Unix time of an ISO time or date, which is in UTC unless it has a zone; None for any other text."""
     at = parse_iso_time(text)
     return at.timestamp() if at else None
@@ -157,7 +157,7 @@ def _date_comparison(op: str, value: str, dialect: Dialect, at: datetime | None)
     if at is not None and (dialect.is_extended or _STOCK_DURATION.fullmatch(value)):
         with suppress(ValueError):
             return _REVERSED.get(op, op), at.timestamp() - parse_duration(value)
-    if (seconds := seconds_of(value)) is None:
+    if (seconds := parse_unix_time(value)) is None:
         span = "" if at is None else ", 7d"
         raise DateError(f"'{value[:40]}' is not a date; write 2026-03-01{span} or 2026-03-01T08:15:30Z")
     return op, seconds
@@ -167,12 +167,12 @@ _RECORD_KINDS = {"rule.level": FieldKind.NUMBER, "timestamp": FieldKind.DATE}
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 
-def record_check(clause: Clause) -> Check:
+def compile_record_clause(clause: Clause) -> Check:
     """Return the check of a clause about alerts or events. Raises `QueryError`."""
     is_equality = clause.op in ("=", "!=") and clause.value != "null"
     if is_equality and clause.field == "timestamp" and _DAY.fullmatch(clause.value):
         raise DateError(f"a day is no moment; write timestamp>={clause.value} AND timestamp<THE_NEXT_DAY")
-    check = check_of(clause, _RECORD_KINDS.get(clause.field, FieldKind.ANY), SEARCH, None)
+    check = compile_clause(clause, _RECORD_KINDS.get(clause.field, FieldKind.ANY), SEARCH, None)
     if check.op == "=" and clause.field == "related.user":  # with any domain, like the filter `user`
         names = [re.sub(r"[\\*?]", r"\\\g<0>", name) for name in check.wanted]
         patterns = tuple(pattern for name in names for pattern in (name, rf"*\\{name}", f"{name}@*"))
@@ -182,4 +182,4 @@ def record_check(clause: Clause) -> Check:
 
 def parse_record_query(text: str) -> Condition:
     """Return the tree of a query about alerts or events. Raises `QueryError`."""
-    return parse_query(text, SEARCH, record_check)
+    return parse_query(text, SEARCH, compile_record_clause)

@@ -11,7 +11,15 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from garrison.query.checks import Check, Quantifier, Reading, number_of, pattern_parts, seconds_of, version_of
+from garrison.query.checks import (
+    Check,
+    Quantifier,
+    Reading,
+    parse_number,
+    parse_unix_time,
+    parse_version,
+    pattern_parts,
+)
 from garrison.query.networks import is_in_network
 from garrison.query.syntax import AndCondition, Clause, Condition, OrCondition
 
@@ -31,21 +39,21 @@ _COMPARISONS: dict[str, Callable[[Any, Any], Any]] = {
 }
 
 
-def item_test(condition: Condition, check_of: Callable[[Clause], Check], getter: Getter) -> Test:
+def make_item_predicate(condition: Condition, check_of: Callable[[Clause], Check], getter: Getter) -> Test:
     """Return a test for whole items. Errors of `check_of` are raised at once."""
     if isinstance(condition, Clause):
-        test, get = value_test(check_of(condition)), getter(condition.field)
+        test, get = make_value_predicate(check_of(condition)), getter(condition.field)
         return lambda item: test(get(item))
-    tests = [item_test(part, check_of, getter) for part in condition.parts]
+    tests = [make_item_predicate(part, check_of, getter) for part in condition.parts]
     if isinstance(condition, AndCondition):
         return lambda item: all(test(item) for test in tests)
     is_wanted = isinstance(condition, OrCondition)
     return lambda item: any(test(item) for test in tests) is is_wanted
 
 
-def value_test(check: Check) -> Test:
+def make_value_predicate(check: Check) -> Test:
     """Return a test for the value of one field."""
-    read, comparisons = _READERS[check.reading], [_comparison(check, wanted) for wanted in check.wanted]
+    read, comparisons = _READERS[check.reading], [_make_comparison(check, wanted) for wanted in check.wanted]
     is_wanted, if_missing = check.quantifier is Quantifier.SOME, check.quantifier is Quantifier.NONE
 
     def passes(element: Any) -> bool:
@@ -63,16 +71,16 @@ def value_test(check: Check) -> Test:
     return test
 
 
-def _comparison(check: Check, wanted: Any) -> Callable[[Any], Any]:
+def _make_comparison(check: Check, wanted: Any) -> Callable[[Any], Any]:
     if check.op == "like":
         first, *rest = pattern_parts(wanted, re.escape, ".")
         # Atomic groups keep the time linear in the number of stars.
         tail = "".join(f"(?>.*?{part})" for part in rest[:-1]) + "".join(f".*{part}" for part in rest[-1:])
         return re.compile(first + tail, re.DOTALL).fullmatch
     holds = _COMPARISONS[check.op]
-    if check.reading is Reading.NUMBER_OR_TEXT and (limit := number_of(wanted)) is not None:
+    if check.reading is Reading.NUMBER_OR_TEXT and (limit := parse_number(wanted)) is not None:
         return lambda text: (
-            holds(text, wanted) if (number := number_of(text)) is None else holds(number, limit)
+            holds(text, wanted) if (number := parse_number(text)) is None else holds(number, limit)
         )
     return lambda form: holds(form, wanted)
 
@@ -82,7 +90,7 @@ def plain_text(value: Any) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _date_text(value: Any) -> str:
+def _format_date(value: Any) -> str:
     if isinstance(value, float):
         return datetime.fromtimestamp(value, UTC).strftime("%Y-%m-%dt%H:%M:%S+00:00")
     return str(value).lower()
@@ -90,10 +98,10 @@ def _date_text(value: Any) -> str:
 
 _READERS: dict[Reading, Callable[[Any], Any]] = {
     Reading.LOWER_CASE: lambda value: str(value).lower(),
-    Reading.DATE_TEXT: _date_text,
+    Reading.DATE_TEXT: _format_date,
     Reading.EXACT_TEXT: plain_text,
     Reading.NUMBER_OR_TEXT: plain_text,
-    Reading.NUMBER: lambda value: number_of(str(value)),
-    Reading.SECONDS: lambda value: value if isinstance(value, float) else seconds_of(str(value)),
-    Reading.VERSION: lambda value: version_of(str(value)),
+    Reading.NUMBER: lambda value: parse_number(str(value)),
+    Reading.SECONDS: lambda value: value if isinstance(value, float) else parse_unix_time(str(value)),
+    Reading.VERSION: lambda value: parse_version(str(value)),
 }

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from garrison.query.checks import record_check
-from garrison.query.syntax import FORMER_SEARCH, Condition, QueryError, clauses, parse_query
+from garrison.query.checks import compile_record_clause
+from garrison.query.syntax import FORMER_SEARCH, Condition, QueryError, iter_clauses, parse_query
 
 _REDEFINED_FIELDS = ("timestamp", "related.user")
 
 
-def former_condition(text: str) -> Condition | None:
+def parse_legacy_query(text: str) -> Condition | None:
     """Return the tree that 0.3.0 made of a query; None if it refused the text."""
     try:
         return parse_query(text, FORMER_SEARCH)
@@ -19,8 +19,8 @@ def former_condition(text: str) -> Condition | None:
 def is_evaluable(condition: Condition) -> bool:
     """Return False if a value does not fit the type of its field, as in `rule.level=ten`."""
     try:
-        for clause in clauses(condition):
-            record_check(clause)
+        for clause in iter_clauses(condition):
+            compile_record_clause(clause)
     except QueryError:
         return False
     return True
@@ -28,7 +28,7 @@ def is_evaluable(condition: Condition) -> bool:
 
 def has_new_meaning(text: str, condition: Condition) -> bool:
     """Return True if 0.3.0 accepted the query, whose present tree is `condition`, and selected other records."""
-    former = former_condition(text)
+    former = parse_legacy_query(text)
     return former is not None and (
-        former != condition or any(clause.field in _REDEFINED_FIELDS for clause in clauses(former))
+        former != condition or any(clause.field in _REDEFINED_FIELDS for clause in iter_clauses(former))
     )

@@ -10,14 +10,14 @@ from contextlib import contextmanager
 from datetime import datetime
 
 from garrison.core.errors import Refused
-from garrison.query.checks import Check, DateError, FieldKind, check_of
+from garrison.query.checks import Check, DateError, FieldKind, compile_clause
 from garrison.query.syntax import Clause, Condition, Dialect, OperatorError, QueryError, parse_query
 
 Fields = Mapping[str, FieldKind]
 
 
 @contextmanager
-def numbered_errors(dialect: Dialect) -> Iterator[None]:
+def translate_query_errors(dialect: Dialect) -> Iterator[None]:
     """Convert a `QueryError` into error 1407, 1409 or 1412. The array lists of 4.x know only the first."""
     try:
         yield
@@ -30,11 +30,11 @@ def numbered_errors(dialect: Dialect) -> Iterator[None]:
 
 def parse(text: str, dialect: Dialect) -> Condition:
     """Return the tree of a query. Errors 1407, 1409."""
-    with numbered_errors(dialect):
+    with translate_query_errors(dialect):
         return parse_query(text, dialect)
 
 
-def checks_for(fields: Fields, dialect: Dialect, at: datetime) -> Callable[[Clause], Check]:
+def make_clause_compiler(fields: Fields, dialect: Dialect, at: datetime) -> Callable[[Clause], Check]:
     """Return the function that gives a clause its meaning in a list; it raises errors 1407 to 1409, and 1412.
 
     `at` is the present time.
@@ -44,7 +44,7 @@ def checks_for(fields: Fields, dialect: Dialect, at: datetime) -> Callable[[Clau
         if clause.field not in fields:
             known = ", ".join(sorted(fields))
             raise Refused(f"the list has no field '{clause.field[:60]}'; it has {known}", 1408)
-        with numbered_errors(dialect):
-            return check_of(clause, fields[clause.field], dialect, at)
+        with translate_query_errors(dialect):
+            return compile_clause(clause, fields[clause.field], dialect, at)
 
     return check

@@ -53,13 +53,13 @@ def network_pattern(network: str) -> str:
     ranges = [
         (int.from_bytes(first[at : at + 2]), int.from_bytes(last[at : at + 2])) for at in range(0, 16, 2)
     ]
-    groups = [(_group(low, high), low == 0) for low, high in ranges]
-    dotted = r"\.".join(map(_octet, first[12:], last[12:]))
-    spellings = _spellings(groups, []) + _spellings(groups[:6], [dotted])
+    groups = [(_hex_group_pattern(low, high), low == 0) for low, high in ranges]
+    dotted = r"\.".join(map(_octet_pattern, first[12:], last[12:]))
+    spellings = _ipv6_spelling_patterns(groups, []) + _ipv6_spelling_patterns(groups[:6], [dotted])
     return f"(?:(?:{'|'.join(spellings)}){_ZONE}{f'|{dotted}' if wanted.subnet_of(_MAPPED) else ''})"
 
 
-def _spellings(groups: Sequence[tuple[str, bool]], tail: list[str]) -> list[str]:
+def _ipv6_spelling_patterns(groups: Sequence[tuple[str, bool]], tail: list[str]) -> list[str]:
     """Return the full form, and one form for each run of groups that may be zero, which `::` replaces."""
     patterns = [pattern for pattern, _ in groups] + tail
     return [":".join(patterns)] + [
@@ -69,7 +69,7 @@ def _spellings(groups: Sequence[tuple[str, bool]], tail: list[str]) -> list[str]
     ]
 
 
-def _group(low: int, high: int) -> str:
+def _hex_group_pattern(low: int, high: int) -> str:
     """Return the pattern of four hexadecimal digits, of which leading zeros may be missing."""
     if (low, high) == (0, 0xFFFF):
         return "[0-9a-f]{1,4}"
@@ -80,7 +80,7 @@ def _group(low: int, high: int) -> str:
     return "(?:" + "|".join("".join(digits[-count:]) for count in range(len(f"{low:x}"), 5)) + ")"
 
 
-def _octet(low: int, high: int) -> str:
+def _octet_pattern(low: int, high: int) -> str:
     if (low, high) == (0, 255):
         return "(?:25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])"
     return "(?:" + "|".join(map(str, range(low, high + 1))) + ")"

@@ -23,7 +23,7 @@ class Statement(NamedTuple):
     values: tuple[Any, ...] = ()
 
 
-def joined(parts: Iterable[Statement], word: str) -> Statement:
+def join_statements(parts: Iterable[Statement], word: str) -> Statement:
     """Return the parts in parentheses, with `word` between them."""
     texts, values = zip(*parts, strict=True)
     return Statement(f"({word.join(texts)})", tuple(value for some in values for value in some))
@@ -61,22 +61,23 @@ def sql_condition(
     field_of: Callable[[str], SqlField],
     dialect: SqlDialect,
 ) -> Statement:
-    """Return the condition that accepts the same items as `evaluator.item_test`. No database here orders versions."""
+    """Return the condition that accepts the same items as `evaluator.make_item_predicate`. No database here orders
+    versions."""
     if isinstance(condition, Clause):
         check = check_of(condition)
-        return _clause(check, field_of(condition.field), dialect)
+        return _clause_sql(check, field_of(condition.field), dialect)
     parts = [sql_condition(part, check_of, field_of, dialect) for part in condition.parts]
     # The stack of SQLite's parser has 100 places. A nested part takes the fewest when it comes first.
     parts.sort(key=lambda part: len(part.text.lstrip("(")) - len(part.text))
-    whole = joined(parts, " AND " if isinstance(condition, AndCondition) else " OR ")
-    return _negated(whole) if isinstance(condition, NotCondition) else whole
+    whole = join_statements(parts, " AND " if isinstance(condition, AndCondition) else " OR ")
+    return _negate_condition(whole) if isinstance(condition, NotCondition) else whole
 
 
-def _negated(condition: Statement) -> Statement:
+def _negate_condition(condition: Statement) -> Statement:
     return Statement(f"({condition.text} IS NOT TRUE)", condition.values)
 
 
-def _clause(check: Check, field: SqlField, dialect: SqlDialect) -> Statement:
+def _clause_sql(check: Check, field: SqlField, dialect: SqlDialect) -> Statement:
     def some(test: Statement) -> Statement:
         if field.elements is None:
             return test
@@ -87,18 +88,20 @@ def _clause(check: Check, field: SqlField, dialect: SqlDialect) -> Statement:
     if check.op == "exists":
         passes = exists
     else:
-        passes = joined((_test(check, wanted, field, dialect) for wanted in check.wanted), " OR ")
+        passes = join_statements(
+            (_comparison_sql(check, wanted, field, dialect) for wanted in check.wanted), " OR "
+        )
     if check.quantifier is Quantifier.NONE:
-        return _negated(some(passes))
+        return _negate_condition(some(passes))
     if check.quantifier is Quantifier.NONE_OF_SOME:
         if field.is_joined:
-            return some(joined([exists, _negated(passes)], " AND "))
-        return joined([some(exists), _negated(some(passes))], " AND ")
+            return some(join_statements([exists, _negate_condition(passes)], " AND "))
+        return join_statements([some(exists), _negate_condition(some(passes))], " AND ")
     shortcut = field.shortcut and field.shortcut(check)
-    return joined([shortcut, some(passes)], " AND ") if shortcut else some(passes)
+    return join_statements([shortcut, some(passes)], " AND ") if shortcut else some(passes)
 
 
-def _test(check: Check, wanted: Any, field: SqlField, dialect: SqlDialect) -> Statement:
+def _comparison_sql(check: Check, wanted: Any, field: SqlField, dialect: SqlDialect) -> Statement:
     if check.reading in (Reading.NUMBER, Reading.SECONDS):
         number = field.number or dialect.number_in_text.replace("{text}", field.text)
         return Statement(f"{number} {check.op} ?", (wanted,))
@@ -106,22 +109,22 @@ def _test(check: Check, wanted: Any, field: SqlField, dialect: SqlDialect) -> St
     return dialect.text_test(field.text, check.op, wanted)
 
 
-def _like_literal(text: str) -> str:
+def _escape_like(text: str) -> str:
     return re.sub("[%_!]", r"!\g<0>", text)
 
 
-def _sqlite_test(text: str, op: str, wanted: str) -> Statement:
+def _sqlite_comparison(text: str, op: str, wanted: str) -> Statement:
     if op == "in":
         return Statement(f"in_network({text}, ?) OR {text} = ? COLLATE NOCASE", (wanted, wanted))
     if not wanted.isascii():  # SQLite itself ignores the case of ASCII letters alone
         text = f"lower_case(CAST({text} AS BLOB))"
     if op in ("~", "like"):
-        parts = ["", _like_literal(wanted), ""] if op == "~" else pattern_parts(wanted, _like_literal, "_")
+        parts = ["", _escape_like(wanted), ""] if op == "~" else pattern_parts(wanted, _escape_like, "_")
         return Statement(f"{text} LIKE ? ESCAPE '!'", ("%".join(parts),))
     return Statement(f"CAST({text} AS TEXT) {op} ? COLLATE NOCASE", (wanted,))
 
 
-def _duckdb_test(text: str, op: str, wanted: str) -> Statement:
+def _duckdb_comparison(text: str, op: str, wanted: str) -> Statement:
     if op == "in":
         pattern = f"{network_pattern(wanted)}|{re2_literal(wanted)}"
     elif op == "like":  # DuckDB's LIKE backtracks, and its regular expressions do not
@@ -137,7 +140,7 @@ def re2_literal(text: str) -> str:
 
 
 SQLITE = SqlDialect(
-    text_test=_sqlite_test,
+    text_test=_sqlite_comparison,
     number_in_text="{text}",
     some_element="EXISTS (SELECT 1 FROM json_each({elements}) e WHERE {test})",
 )
@@ -147,7 +150,7 @@ SQLITE_FUNCTIONS: dict[str, Callable[..., Any]] = {
     "lower_case": lambda text: None if text is None else text.decode("utf-8", "replace").lower(),
 }
 DUCKDB = SqlDialect(
-    text_test=_duckdb_test,
+    text_test=_duckdb_comparison,
     number_in_text=f"CASE WHEN regexp_full_match({{text}}, '{NUMBER}') THEN try_cast({{text}} AS DOUBLE) END",
     some_element="list_bool_or(list_transform({elements}, lambda e: {test}))",
 )

@@ -97,13 +97,13 @@ class NotCondition(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 Condition = Clause | AndCondition | OrCondition | NotCondition
 
 
-def clauses(condition: Condition) -> Iterator[Clause]:
+def iter_clauses(condition: Condition) -> Iterator[Clause]:
     """Yield all clauses of a tree, from left to right."""
     if isinstance(condition, Clause):
         yield condition
     else:
         for part in condition.parts:
-            yield from clauses(part)
+            yield from iter_clauses(part)
 
 
 def parse_query(text: str, dialect: Dialect, check: Callable[[Clause], object] | None = None) -> Condition:
@@ -147,66 +147,72 @@ class _QueryParser:
         self._clauses = 0
 
     def whole(self) -> Condition:
-        condition = self._any(0)
+        condition = self._parse_or(0)
         if self._position != len(self._text):
-            raise self._missing_separator()
+            raise self._missing_separator_error()
         return condition
 
-    def _any(self, depth: int) -> Condition:
-        groups = [self._all(depth)]
-        while self._takes(",") or self._takes_word("OR"):
-            groups.append(self._all(depth))
+    def _parse_or(self, depth: int) -> Condition:
+        groups = [self._parse_and(depth)]
+        while self._consume_symbol(",") or self._consume_keyword("OR"):
+            groups.append(self._parse_and(depth))
         return groups[0] if len(groups) == 1 else OrCondition(parts=tuple(groups))
 
-    def _all(self, depth: int) -> Condition:
-        parts = [self._part(depth)]
-        while self._takes(";") or self._takes_word("AND"):
-            parts.append(self._part(depth))
+    def _parse_and(self, depth: int) -> Condition:
+        parts = [self._parse_operand(depth)]
+        while self._consume_symbol(";") or self._consume_keyword("AND"):
+            parts.append(self._parse_operand(depth))
         return parts[0] if len(parts) == 1 else AndCondition(parts=tuple(parts))
 
-    def _part(self, depth: int) -> Condition:
+    def _parse_operand(self, depth: int) -> Condition:
         self._clauses += 1
         if self._clauses > MAX_CLAUSES:
-            raise self._error(f"the query has more than {MAX_CLAUSES} clauses")
+            raise self._make_error(f"the query has more than {MAX_CLAUSES} clauses")
         if depth > MAX_DEPTH:
-            raise self._error(f"the query nests deeper than {MAX_DEPTH}")
-        if self._takes_word("NOT"):
-            return NotCondition(parts=(self._part(depth + 1),))
+            raise self._make_error(f"the query nests deeper than {MAX_DEPTH}")
+        if self._consume_keyword("NOT"):
+            return NotCondition(parts=(self._parse_operand(depth + 1),))
         if not self._dialect.may_nest and self._text.startswith("(", self._position):
-            raise self._error("this list does not support parentheses in queries")
-        if not self._takes("("):
-            return self._clause()
-        condition = self._any(depth + 1)
-        if not self._takes(")"):
-            raise self._expected("')'") if self._position == len(self._text) else self._missing_separator()
+            raise self._make_error("this list does not support parentheses in queries")
+        if not self._consume_symbol("("):
+            return self._parse_clause()
+        condition = self._parse_or(depth + 1)
+        if not self._consume_symbol(")"):
+            raise (
+                self._unexpected_input_error("')'")
+                if self._position == len(self._text)
+                else self._missing_separator_error()
+            )
         return condition
 
-    def _clause(self) -> Condition:
+    def _parse_clause(self) -> Condition:
         begin = self._position
-        field = self._match(_FIELD)
+        field = self._consume_pattern(_FIELD)
         if not field or len(field) > MAX_FIELD_CHARS:
             self._position = begin
-            raise self._expected(f"a field of at most {MAX_FIELD_CHARS} characters" if field else "a field")
-        op = self._operator()
+            raise self._unexpected_input_error(
+                f"a field of at most {MAX_FIELD_CHARS} characters" if field else "a field"
+            )
+        op = self._parse_operator()
         condition: Condition
         if self._dialect.is_extended:
-            condition = self._extended_clause(field, op)
+            condition = self._parse_extended_clause(field, op)
         else:
             end = _NO_VALUE_END if self._dialect.is_lenient else _STOCK_VALUE_END
-            condition = Clause(field=field, op=op, value=self._bare_value(end))
+            condition = Clause(field=field, op=op, value=self._parse_unquoted_value(end))
         if self._check is not None:
             try:
-                for clause in clauses(condition):
+                for clause in iter_clauses(condition):
                     self._check(clause)
             except QueryError as error:
                 self._position = begin
-                raise self._error(str(error), type(error)) from error
+                raise self._make_error(str(error), type(error)) from error
         return condition
 
-    def _operator(self) -> Operator:
+    def _parse_operator(self) -> Operator:
         known = _OPERATORS if self._dialect.is_extended else _STOCK_OPERATORS
         self._skip_blanks()
-        begin, signs = self._position, self._match(_SIGNS)
+        begin, signs = self._position, self._consume_pattern(_SIGNS)
         if not self._dialect.is_extended:  # 4.x reads two signs at most
             signs = signs[: 1 if self._dialect.is_lenient and not signs.startswith("!=") else 2]
             self._position = begin + len(signs)
@@ -214,35 +220,35 @@ class _QueryParser:
             return cast(Operator, signs)
         self._position = begin
         if not signs:
-            raise self._expected(f"one of {' '.join(known)}")
+            raise self._unexpected_input_error(f"one of {' '.join(known)}")
         advice = ", and put a value that begins with such a sign in quotes" * self._dialect.is_extended
-        raise self._error(
+        raise self._make_error(
             f"'{signs[:8]}' is not an operator here; write one of {' '.join(known)}{advice}", OperatorError
         )
 
-    def _extended_clause(self, field: str, op: Operator) -> Condition:
+    def _parse_extended_clause(self, field: str, op: Operator) -> Condition:
         self._skip_blanks()
         begin = self._position
         quote = self._text[begin] if self._text.startswith(("'", '"'), begin) else ""
         if quote:
-            if not (quoted := self._match(_QUOTED)):
-                raise self._error("this quote is not closed")
+            if not (quoted := self._consume_pattern(_QUOTED)):
+                raise self._make_error("this quote is not closed")
             value = quoted[1:-1].replace(quote * 2, quote)
         elif _SIGNS.match(self._text, begin):
-            raise self._error("put a value that begins with such a sign in quotes", OperatorError)
+            raise self._make_error("put a value that begins with such a sign in quotes", OperatorError)
         else:
-            value = self._bare_value(_VALUE_END).rstrip()
+            value = self._parse_unquoted_value(_VALUE_END).rstrip()
         try:
             if not quote and op in ("=", "!=") and _ALTERNATIVES.fullmatch(value):
                 raise QueryError(
                     f"repeat the field, as in {field}=a OR {field}=b, or put the value in quotes"
                 )
-            return _condition_of(field, op, value, quote)
+            return _build_condition(field, op, value, quote)
         except QueryError as error:
             self._position = begin
-            raise self._error(str(error)) from error
+            raise self._make_error(str(error)) from error
 
-    def _bare_value(self, end: re.Pattern[str]) -> str:
+    def _parse_unquoted_value(self, end: re.Pattern[str]) -> str:
         """Return the value up to the next separator. Separators inside balanced [ ] belong to the value.
 
         So do plain parentheses within it, as in `os.version=12 (bookworm)`, which 4.14.7 accepts too.
@@ -260,10 +266,10 @@ class _QueryParser:
                 break
             self._position += 1
         if begin == self._position:
-            raise self._expected("a value")
+            raise self._unexpected_input_error("a value")
         return self._text[begin : self._position]
 
-    def _match(self, pattern: re.Pattern[str]) -> str:
+    def _consume_pattern(self, pattern: re.Pattern[str]) -> str:
         match = pattern.match(self._text, self._position)
         if match is None:
             return ""
@@ -272,40 +278,40 @@ class _QueryParser:
 
     def _skip_blanks(self) -> None:
         if self._dialect.is_extended:
-            self._match(_BLANKS)
+            self._consume_pattern(_BLANKS)
 
-    def _takes(self, sign: str) -> bool:
+    def _consume_symbol(self, sign: str) -> bool:
         self._skip_blanks()
         is_there = self._text.startswith(sign, self._position)
         self._position += is_there
         return is_there
 
-    def _takes_word(self, word: str) -> bool:
+    def _consume_keyword(self, word: str) -> bool:
         self._skip_blanks()
-        return self._dialect.is_extended and bool(self._match(_WORDS[word]))
+        return self._dialect.is_extended and bool(self._consume_pattern(_WORDS[word]))
 
-    def _missing_separator(self) -> QueryError:
+    def _missing_separator_error(self) -> QueryError:
         if self._dialect.is_extended:
-            return self._expected("AND or OR (put a value with such text in quotes)")
-        return self._expected("';' for and, or ',' for or")
+            return self._unexpected_input_error("AND or OR (put a value with such text in quotes)")
+        return self._unexpected_input_error("';' for and, or ',' for or")
 
-    def _expected(self, what: str) -> QueryError:
+    def _unexpected_input_error(self, what: str) -> QueryError:
         rest = self._text[self._position : self._position + 20] or "the end"
-        return self._error(f"expected {what}, found '{rest}'")
+        return self._make_error(f"expected {what}, found '{rest}'")
 
-    def _error(self, reason: str, kind: type[QueryError] = QueryError) -> QueryError:
+    def _make_error(self, reason: str, kind: type[QueryError] = QueryError) -> QueryError:
         return kind(f"at character {self._position + 1} of the query: {reason}")
 
 
-def _condition_of(field: str, op: Operator, value: str, quote: str) -> Condition:
+def _build_condition(field: str, op: Operator, value: str, quote: str) -> Condition:
     """Return the tree of one clause of a search. Single quotes switch wildcards and networks off."""
     is_equality, is_literal = op in ("=", "!="), quote == "'"
     if op == "~" and "*" in value and not is_literal:
-        return Clause(field=field, op="like", value=f"*{_escaped(value, '?')}*")
+        return Clause(field=field, op="like", value=f"*{_escape_characters(value, '?')}*")
     if is_equality and not is_literal and _has_spellings(value):
         clause = Clause(field=field, op="in", value=value)
     elif is_equality and ((quote and value == "null") or (not is_literal and re.search(r"[*?]", value))):
-        clause = Clause(field=field, op="like", value=_escaped(value))
+        clause = Clause(field=field, op="like", value=_escape_characters(value))
     elif op == "~" and not is_literal and _NETWORK.fullmatch(value):
         raise QueryError(f"write {field}={value} for a network, or put the text in single quotes")
     else:
@@ -315,7 +321,7 @@ def _condition_of(field: str, op: Operator, value: str, quote: str) -> Condition
     return AndCondition(parts=(Clause(field=field, op="!=", value="null"), NotCondition(parts=(clause,))))
 
 
-def _escaped(value: str, signs: str = "") -> str:
+def _escape_characters(value: str, signs: str = "") -> str:
     return re.sub(rf"[\\{signs}]", r"\\\g<0>", value)
 
 

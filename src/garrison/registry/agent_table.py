@@ -47,7 +47,7 @@ class AgentTable:
 
     def agents(self) -> list[Agent]:
         """All live agents, by id."""
-        return keys_view.by_id(agent for agent in self._agents.values() if not agent.removed)
+        return keys_view.sort_by_id(agent for agent in self._agents.values() if not agent.removed)
 
     def count(self) -> int:
         """The number of live agents."""
@@ -56,7 +56,7 @@ class AgentTable:
 
     def records(self) -> list[Agent]:
         """All agents by id, including removed agents whose ids stay taken."""
-        return keys_view.by_id(self._agents.values())
+        return keys_view.sort_by_id(self._agents.values())
 
     def snapshot(self) -> list[Agent]:
         """The same agents as `records`, unsorted. Fast, and safe in any thread."""
@@ -70,7 +70,7 @@ class AgentTable:
         """Calls `listener` with every agent that was added, changed or removed (see `Agent.removed`)."""
         self._listeners.append(listener)
 
-    def take_entry(self, entry: BucketEntry) -> None:
+    def apply_bucket_entry(self, entry: BucketEntry) -> None:
         """Adds the agent of an engine record, unless the table has a newer one."""
         known = self._agents.get(entry.key.removeprefix("agent."))
         if known is not None and known.revision >= entry.revision:
@@ -82,14 +82,14 @@ class AgentTable:
             return
         self.remember(agent)
         if known != agent:
-            self._notify(agent)
+            self._notify_listeners(agent)
 
-    def take_written(self, agent: Agent) -> None:
+    def apply_local_write(self, agent: Agent) -> None:
         """Adds an agent that this node has just written, unless the watch already brought a newer one."""
         known = self._agents.get(agent.id)
         if known is None or known.revision < agent.revision:
             self.remember(agent)
-            self._notify(agent)
+            self._notify_listeners(agent)
 
     def remember(self, agent: Agent) -> None:
         """Adds the agent without calling the listeners."""
@@ -108,7 +108,7 @@ class AgentTable:
         agent = self._agents.pop(identity, None)
         if agent is not None:
             self._note_edit()
-            self._notify(replace(agent, removed=True))
+            self._notify_listeners(replace(agent, removed=True))
 
     def forget_revisions(self, after: int) -> None:
         """Sets revisions above `after` to 0, so that these records are read again."""
@@ -123,6 +123,6 @@ class AgentTable:
             if self._addresses.get(known.ip) == identity:
                 del self._addresses[known.ip]
 
-    def _notify(self, agent: Agent) -> None:
+    def _notify_listeners(self, agent: Agent) -> None:
         for listener in self._listeners:
             listener(agent)

@@ -145,7 +145,7 @@ class EnrollmentStore:
         holder = self._table.by_name(order.name)
         if holder is None:
             try:
-                return await self._add(order, now)
+                return await self._create_agent(order, now)
             except DuplicateAgent:
                 holder = await self._lookup.claimant(model.name_key(order.name))
                 if holder is None:
@@ -153,7 +153,7 @@ class EnrollmentStore:
         if await self._is_repeated(holder, order):
             return holder
         await self._replace(holder, order, now, f"Duplicate agent name: {order.name}", 9008)
-        return await self._add(order, now)
+        return await self._create_agent(order, now)
 
     async def confirm_delivery(self, agent: Agent) -> None:
         """See `Registry.confirm_delivery`."""
@@ -188,7 +188,7 @@ class EnrollmentStore:
         log.info("Duplicate name. Removing old agent '%s' (id '%s').", holder.name, holder.id)
         await self._records.remove(holder.id, purge=False)
 
-    async def _add(self, order: NewAgent, now: float) -> Agent:
+    async def _create_agent(self, order: NewAgent, now: float) -> Agent:
         agent = Agent(
             id=order.id or "",
             name=order.name,
@@ -199,22 +199,22 @@ class EnrollmentStore:
         )
         if order.id is None:
             return await self._add_with_next_id(agent, order.source)
-        return await self._offer(agent, order.source)
+        return await self._add_and_track_offer(agent, order.source)
 
     async def _add_with_next_id(self, agent: Agent, source: str) -> Agent:
         number = self._ids.take(self._table.highest_id, self._clock.monotonic())
         try:
             for _ in range(MAX_ID_TRIES):
                 try:
-                    return await self._offer(replace(agent, id=next_id(number - 1)), source)
+                    return await self._add_and_track_offer(replace(agent, id=next_id(number - 1)), source)
                 except DuplicateId:
-                    number = self._ids.take_another(number, self._table.highest_id, *self._turn())
+                    number = self._ids.allocate_after_conflict(number, self._table.highest_id, *self._turn())
             raise Refused("Internal error", 9001)
         except Refused:
             self._ids.give_back(number)
             raise
 
-    async def _offer(self, agent: Agent, source: str) -> Agent:
+    async def _add_and_track_offer(self, agent: Agent, source: str) -> Agent:
         agent, revision = await add_agent(self._records, agent, source)
         if source:
             self._offers[agent.id] = revision

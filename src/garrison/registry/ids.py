@@ -34,9 +34,9 @@ class IdAllocator:
         if now - self._ordered_at > TURNS_FOR_S:
             self._step = 1
         self._ordered_at = now
-        return self._next(highest)
+        return self._next_free_number(highest)
 
-    def take_another(self, number: int, highest: int, place: int, nodes: int) -> int:
+    def allocate_after_conflict(self, number: int, highest: int, place: int, nodes: int) -> int:
         """Another number for an enrollment whose id was taken. `place` is this node's place among `nodes` nodes, from
         0.
 
@@ -46,9 +46,9 @@ class IdAllocator:
         if self._step == 1 and nodes > 1:
             first = max(self._last, highest) + 1
             self._last, self._step = first + (place - first) % nodes - nodes, nodes
-        return self._next(highest)
+        return self._next_free_number(highest)
 
-    def _next(self, highest: int) -> int:
+    def _next_free_number(self, highest: int) -> int:
         while self._unused:
             if (number := heapq.heappop(self._unused)) > highest:
                 return number

@@ -49,7 +49,7 @@ class ImportStore:
             try:
                 if not is_sure:
                     left = [agent for agent in agents if not await self._records.has(agent)]
-                refused = await self._add(left)
+                refused = await self._add_agents(left)
             except ClusterUnavailable:
                 if self._clock.monotonic() >= until:
                     raise
@@ -65,7 +65,7 @@ class ImportStore:
                 ]
             blocked, is_sure = len(refused), False
 
-    async def _add(self, agents: Sequence[Agent]) -> list[tuple[Agent, Refused]]:
+    async def _add_agents(self, agents: Sequence[Agent]) -> list[tuple[Agent, Refused]]:
         """Adds agents concurrently and returns the refused ones. Raises the first other failure."""
         refused = []
         adding = (add_agent(self._records, agent) for agent in agents)

@@ -88,11 +88,11 @@ class _Planner:
         """Plans one line."""
         entry = decode_key_line(line)
         if entry is None:
-            self._fault(number, "not a key line", "ID NAME IP KEY, one space between")
+            self._add_diagnostic(number, "not a key line", "ID NAME IP KEY, one space between")
             return
-        entry = _normal(entry)
+        entry = _normalize_entry(entry)
         if entry.name[0] in _MARKS:
-            self._take_removed(entry)
+            self._reserve_removed_id(entry)
             return
         groups = tuple(self._groups.pop(entry.id, ()))
         holder = self._known.get(entry.id)
@@ -102,11 +102,11 @@ class _Planner:
             if groups and holder.groups in ((), DEFAULT_GROUPS) and groups != holder.groups:
                 self._regroup.append((entry.id, groups))
             elif groups and groups != holder.groups:
-                self._fault(number, f"agent {entry.id} has other groups here", "they stay")
+                self._add_diagnostic(number, f"agent {entry.id} has other groups here", "they stay")
             return
-        wrong = self._wrong(entry, holder)
+        wrong = self._validate_entry(entry, holder)
         if wrong is not None:
-            self._fault(number, *wrong)
+            self._add_diagnostic(number, *wrong)
             return
         self._lines[entry.id] = number
         agent = Agent(
@@ -122,7 +122,7 @@ class _Planner:
             self._addresses[agent.ip] = agent.id
         self._add.append(agent)
 
-    def _take_removed(self, entry: KeyEntry) -> None:
+    def _reserve_removed_id(self, entry: KeyEntry) -> None:
         """Keeps the id of a removed agent taken, so that no other agent ever gets it."""
         if len(entry.id) <= MAX_ID_DIGITS and entry.id not in self._known and _KEY.fullmatch(entry.key):
             name = entry.name[1:]
@@ -130,7 +130,7 @@ class _Planner:
                 id=entry.id, name=name, ip=entry.ip, key=entry.key, added_at=self._now, removed=True
             )
 
-    def _wrong(self, entry: KeyEntry, holder: Agent | None) -> tuple[str, str] | None:
+    def _validate_entry(self, entry: KeyEntry, holder: Agent | None) -> tuple[str, str] | None:
         """The found and the expected value when the entry cannot be added; else None."""
         if entry.id in self._lines:
             return f"id {entry.id} stands in line {self._lines[entry.id]} already", "one line an agent"
@@ -159,7 +159,7 @@ class _Planner:
             return f"address {entry.ip} belongs to agent {self._addresses[entry.ip]}", expected
         return None
 
-    def _fault(self, number: int, found: str, expected: str) -> None:
+    def _add_diagnostic(self, number: int, found: str, expected: str) -> None:
         self._faults.append(
             Diagnostic(path=self._path, line=number, found=printable(found, 300), expected=expected)
         )
@@ -167,8 +167,8 @@ class _Planner:
     def finish(self) -> ImportPlan:
         """The plan. Groups without a matching agent become faults."""
         for identity in sorted(self._groups):
-            found = f"agent {printable(identity, 20)} has groups and no line that was taken"
-            self._fault(0, found, "the groups are left out")
+            problem = f"agent {printable(identity, 20)} has groups and no line that was taken"
+            self._add_diagnostic(0, problem, "the groups are left out")
         taken = {agent.id for agent in self._add}
         removed = [agent for identity, agent in self._removed.items() if identity not in taken]
         return ImportPlan(
@@ -179,7 +179,7 @@ class _Planner:
         )
 
 
-def _normal(entry: KeyEntry) -> KeyEntry:
+def _normalize_entry(entry: KeyEntry) -> KeyEntry:
     """The entry in the registry's form: an id of at least three digits, and one form for each address."""
     try:
         ip = parse_registered(entry.ip)
@@ -188,6 +188,6 @@ def _normal(entry: KeyEntry) -> KeyEntry:
     return replace(entry, id=entry.id.zfill(3), ip=ip)
 
 
-def highest(agents: Iterable[Agent]) -> int:
+def highest_agent_id(agents: Iterable[Agent]) -> int:
     """The highest id among `agents`, removed ones included; 0 when there is none."""
     return max((int(agent.id) for agent in agents), default=0)

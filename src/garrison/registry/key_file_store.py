@@ -28,11 +28,11 @@ class KeyFileStore:
 
     def trust(self) -> None:
         """Marks the present file as written by this node."""
-        self._own = self._signature()
+        self._own = self._read_stat_signature()
 
     def write(self, content: bytes, now: datetime) -> None:
         """Writes `content`; `StoreError`. Keeps a copy of a foreign file first."""
-        if self._signature() != self._own:
+        if self._read_stat_signature() != self._own:
             copy = self.keep(now, instead_of=content)
             if copy is not None:
                 log.warning(
@@ -41,7 +41,7 @@ class KeyFileStore:
                     copy,
                 )
         write_atomic(self._path, content)
-        self._own = self._signature()
+        self._own = self._read_stat_signature()
 
     def keep(self, now: datetime, instead_of: bytes = b"") -> Path | None:
         """The path of a copy of the present file; None when the file has no agents or equals `instead_of`.
@@ -63,7 +63,7 @@ class KeyFileStore:
         write_atomic(copy, content)
         return copy
 
-    def _signature(self) -> Signature | None:
+    def _read_stat_signature(self) -> Signature | None:
         try:
             status = self._path.stat()
         except OSError:

@@ -17,24 +17,24 @@ from garrison.registry.model import Agent, decode_agent, encode_agent
 from garrison.wire.client_keys import encode_key_file
 
 
-def by_id(agents: Iterable[Agent]) -> list[Agent]:
+def sort_by_id(agents: Iterable[Agent]) -> list[Agent]:
     """Agents sorted by id."""
     return sorted(agents, key=lambda agent: (int(agent.id), agent.id))
 
 
 def client_keys_text(agents: Iterable[Agent]) -> str:
     """`client.keys`: live agents by id, then removed ones."""
-    ordered = by_id(agents)
+    ordered = sort_by_id(agents)
     live = [agent.entry for agent in ordered if not agent.removed]
     return encode_key_file(live, [agent.entry for agent in ordered if agent.removed])
 
 
-def timestamps_text(agents: Iterable[Agent]) -> str:
+def format_timestamps_file(agents: Iterable[Agent]) -> str:
     """`queue/agents-timestamp`: the registration of each live agent, in local time."""
     return "".join(
         [
             f"{agent.id} {agent.name} {agent.ip} {strftime('%Y-%m-%d %H:%M:%S', localtime(agent.added_at))}\n"
-            for agent in by_id(agents)
+            for agent in sort_by_id(agents)
             if not agent.removed
         ]
     )
@@ -61,7 +61,8 @@ def encode_view(view: RegistryView) -> bytes:
     The id of a restored table has a longer line before it, with the tables that it replaces. 0.3.0 uses the last line.
     """
     lines = [
-        b"%b%d,%b\n" % (_REVISION, agent.revision, encode_agent(agent)[1:]) for agent in by_id(view.agents)
+        b"%b%d,%b\n" % (_REVISION, agent.revision, encode_agent(agent)[1:])
+        for agent in sort_by_id(view.agents)
     ]
     table = b'%b%b"}\n' % (_TABLE, view.table.id.encode()) if view.table.id else b""
     if view.table.replaces:

@@ -63,9 +63,9 @@ class AgentLookup:
         record = await bucket.get(model.agent_key(model.decode_claim(entry.value).id))
         if record is None:
             return None
-        self._table.take_entry(record)
+        self._table.apply_bucket_entry(record)
         agent = model.decode_agent(record.value, record.revision)
-        return agent if claim_key in model.claims_of(agent) and not agent.removed else None
+        return agent if claim_key in model.claim_keys(agent) and not agent.removed else None
 
     async def _look_up(
         self, key: str, read: Callable[[], Awaitable[Agent | None]], *, is_old: bool = False
@@ -83,13 +83,13 @@ class AgentLookup:
                 self.failures += 1
             raise
         if agent is None:
-            self._note_unknown(key)
+            self._remember_unknown(key)
         return agent
 
     async def _read_agent(self, identity: str) -> Agent | None:
         entry = await (await self._sync.bucket()).get(model.agent_key(identity))
         if entry is not None:
-            self._table.take_entry(entry)
+            self._table.apply_bucket_entry(entry)
         return self._table.agent(identity)
 
     async def _read_address(self, ip: str) -> Agent | None:
@@ -99,7 +99,7 @@ class AgentLookup:
         except PeerError as error:
             raise CoordinationError(f"the entry of this address is damaged: {error.reason}") from error
 
-    def _note_unknown(self, key: str) -> None:
+    def _remember_unknown(self, key: str) -> None:
         self._unknown[key] = self._clock.monotonic()
         self._unknown.move_to_end(key)
         while len(self._unknown) > MAX_UNKNOWN:

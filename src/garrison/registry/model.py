@@ -81,7 +81,7 @@ def address_key(ip: str) -> str:
     return f"{UNWATCHED}address.{ip}"
 
 
-def claims_of(agent: Agent) -> list[str]:
+def claim_keys(agent: Agent) -> list[str]:
     """The keys of all claims of an agent."""
     return [name_key(agent.name), *([address_key(agent.ip)] if is_single(agent.ip) else [])]
 
@@ -97,11 +97,11 @@ def encode_agent(agent: Agent) -> bytes:
         "added_at": agent.added_at,
         "removed": agent.removed,
     }
-    return _encoded(fields)
+    return _encode_json(fields)
 
 
 class _Record(msgspec.Struct):
-    """The usual form of a record. `_decode_unusual` reads all other forms."""
+    """The usual form of a record. `_decode_agent_slow_path` reads all other forms."""
 
     id: str
     name: str
@@ -118,11 +118,11 @@ _decode_record = msgspec.json.Decoder(_Record).decode
 def decode_agent(text: bytes, revision: int = 0) -> Agent:
     """The agent of a record; `PeerError` when a member is missing or has another type."""
     if b"\\" in text or len(text) > _MAX_TEXT:
-        return _decode_unusual(text, revision)
+        return _decode_agent_slow_path(text, revision)
     try:
         record = _decode_record(text)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-        return _decode_unusual(text, revision)
+        return _decode_agent_slow_path(text, revision)
     if not _ID.fullmatch(record.id):
         raise PeerError("agent record with an invalid id")
     # A text without a backslash has no line break in any member.
@@ -138,9 +138,9 @@ def decode_agent(text: bytes, revision: int = 0) -> Agent:
     )
 
 
-def _decode_unusual(text: bytes, revision: int) -> Agent:
-    fields = _object(text)
-    identity = _text(fields, "id")
+def _decode_agent_slow_path(text: bytes, revision: int) -> Agent:
+    fields = _parse_json_object(text)
+    identity = _require_text(fields, "id")
     if not _ID.fullmatch(identity):
         raise PeerError("agent record with an invalid id")
     groups = fields.get("groups")
@@ -148,11 +148,11 @@ def _decode_unusual(text: bytes, revision: int) -> Agent:
         raise PeerError("agent record without groups")
     return Agent(
         id=identity,
-        name=_text(fields, "name"),
-        ip=_text(fields, "ip"),
-        key=_text(fields, "key"),
+        name=_require_text(fields, "name"),
+        ip=_require_text(fields, "ip"),
+        key=_require_text(fields, "key"),
         groups=tuple(groups),
-        added_at=_number(fields, "added_at"),
+        added_at=_require_number(fields, "added_at"),
         removed=fields.get("removed") is True,
         revision=revision,
     )
@@ -161,25 +161,29 @@ def _decode_unusual(text: bytes, revision: int) -> Agent:
 def encode_claim(claim: NameClaim) -> bytes:
     """The claim's text."""
     fields = {"id": claim.id, "at": claim.at, "offered_to": claim.offered_to}
-    return _encoded(fields)
+    return _encode_json(fields)
 
 
 def decode_claim(text: bytes) -> NameClaim:
     """The claim; `PeerError` as in `decode_agent`."""
-    fields = _object(text)
-    return NameClaim(id=_text(fields, "id"), at=_number(fields, "at"), offered_to=_text(fields, "offered_to"))
+    fields = _parse_json_object(text)
+    return NameClaim(
+        id=_require_text(fields, "id"),
+        at=_require_number(fields, "at"),
+        offered_to=_require_text(fields, "offered_to"),
+    )
 
 
-def _encoded(fields: Mapping[str, Any]) -> bytes:
+def _encode_json(fields: Mapping[str, Any]) -> bytes:
     try:
         return orjson.dumps(fields)
     except TypeError:  # a name that no UTF-8 text can hold
         return json.dumps(fields, separators=(",", ":")).encode()
 
 
-def _object(text: bytes) -> Mapping[str, Any]:
+def _parse_json_object(text: bytes) -> Mapping[str, Any]:
     try:
-        fields = _loaded(text)
+        fields = _parse_json(text)
     except (ValueError, RecursionError) as error:
         raise PeerError("record is not JSON") from error
     if not isinstance(fields, dict):
@@ -187,21 +191,21 @@ def _object(text: bytes) -> Mapping[str, Any]:
     return fields
 
 
-def _loaded(text: bytes) -> Any:
+def _parse_json(text: bytes) -> Any:
     try:
         return orjson.loads(text)
     except ValueError:
         return json.loads(text)
 
 
-def _text(fields: Mapping[str, Any], name: str) -> str:
+def _require_text(fields: Mapping[str, Any], name: str) -> str:
     value = fields.get(name)
     if not isinstance(value, str) or len(value) > _MAX_TEXT or _LINE_ENDS.search(value):
         raise PeerError(f"record without a text '{name}'")
     return value
 
 
-def _number(fields: Mapping[str, Any], name: str) -> float:
+def _require_number(fields: Mapping[str, Any], name: str) -> float:
     value = fields.get(name)
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise PeerError(f"record without a number '{name}'")

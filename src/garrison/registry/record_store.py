@@ -44,12 +44,12 @@ class RecordStore:
         record = BucketWrite(key=model.agent_key(agent.id), value=model.encode_agent(agent), revision=0)
         claims = [
             BucketWrite(key=key, value=model.encode_claim(claim), revision=0)
-            for key in model.claims_of(agent)
+            for key in model.claim_keys(agent)
             if not agent.removed
         ]
         revisions = await self._batcher.write([record, *claims])
         agent = replace(agent, revision=revisions[0])
-        self._table.take_written(agent)
+        self._table.apply_local_write(agent)
         return agent, revisions[1] if claims else 0
 
     async def name_claim(self, agent: Agent) -> BucketEntry | None:
@@ -76,11 +76,11 @@ class RecordStore:
         self._sync.require_attached()
         bucket = await self._sync.bucket()
         for _ in range(MAX_CHANGE_TRIES):
-            agent = await _read(bucket, identity)
+            agent = await _read_live_agent(bucket, identity)
             removed = replace(agent, removed=True)
             text = None if purge else model.encode_agent(removed)
             writes = [BucketWrite(key=model.agent_key(identity), value=text, revision=agent.revision)]
-            for key in model.claims_of(agent):
+            for key in model.claim_keys(agent):
                 entry = await bucket.get(key)
                 if entry is not None and model.decode_claim(entry.value).id == identity:
                     writes.append(BucketWrite(key=key, value=None, revision=entry.revision))
@@ -92,9 +92,9 @@ class RecordStore:
                 self._table.drop(identity)
                 return agent
             removed = replace(removed, revision=revisions[0])
-            self._table.take_written(removed)
+            self._table.apply_local_write(removed)
             return removed
-        raise _busy(identity)
+        raise _concurrent_change_error(identity)
 
     async def change(
         self, identity: str, change: Callable[[Agent], Agent], known: Agent | None = None
@@ -106,7 +106,9 @@ class RecordStore:
         self._sync.require_attached()
         bucket = await self._sync.bucket()
         for _ in range(MAX_CHANGE_TRIES):
-            before = known if known is not None and known.revision else await _read(bucket, identity)
+            before = (
+                known if known is not None and known.revision else await _read_live_agent(bucket, identity)
+            )
             known = None
             after = change(before)
             if after == before:
@@ -119,12 +121,12 @@ class RecordStore:
             except Conflict:
                 continue
             after = replace(after, revision=revision)
-            self._table.take_written(after)
+            self._table.apply_local_write(after)
             return after
-        raise _busy(identity)
+        raise _concurrent_change_error(identity)
 
 
-async def _read(bucket: Bucket, identity: str) -> Agent:
+async def _read_live_agent(bucket: Bucket, identity: str) -> Agent:
     entry = await bucket.get(model.agent_key(identity))
     agent = model.decode_agent(entry.value, entry.revision) if entry is not None else None
     if agent is None or agent.removed:
@@ -132,5 +134,5 @@ async def _read(bucket: Bucket, identity: str) -> Agent:
     return agent
 
 
-def _busy(identity: str) -> Refused:
+def _concurrent_change_error(identity: str) -> Refused:
     return Refused(f"agent {identity} is being changed by others; try again", 9001)

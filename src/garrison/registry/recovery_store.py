@@ -54,14 +54,16 @@ def plan_recovery(snapshot: Iterable[Agent], engine: Iterable[Agent]) -> Recover
     former = {agent.id: agent for agent in snapshot}
     there = {agent.id: agent for agent in engine}
     newer = [
-        agent for agent in there.values() if not agent.removed and not _is_same(former.get(agent.id), agent)
+        agent
+        for agent in there.values()
+        if not agent.removed and not _has_same_key(former.get(agent.id), agent)
     ]
     names = {agent.name: agent for agent in newer}
     addresses = {agent.ip: agent for agent in newer if is_single(agent.ip)}
     add, change, drop, left, present = [], [], [], [], 0
     for agent in former.values():
         known = there.get(agent.id)
-        if known is not None and _is_same(agent, known):
+        if known is not None and _has_same_key(agent, known):
             present += 1
             if known.groups in ((), DEFAULT_GROUPS) and agent.groups not in ((), known.groups):
                 change.append(replace(known, groups=agent.groups))
@@ -103,17 +105,17 @@ def plan_update(
     restored = [
         agent
         for agent in newer.values()
-        if agent.revision > known_until or _is_same(remaining.get(agent.id), agent)
+        if agent.revision > known_until or _has_same_key(remaining.get(agent.id), agent)
     ]
     plan = plan_recovery(restored, remaining.values())
     return replace(plan, outdated=tuple(outdated), change=tuple(regrouped))
 
 
-def _is_same(one: Agent | None, other: Agent) -> bool:
+def _has_same_key(one: Agent | None, other: Agent) -> bool:
     return one is not None and one.key == other.key
 
 
-async def plan_from(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:
+async def plan_from_bucket(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:
     """The plan for the engine's present agents. `copy` is the origin of `snapshot`."""
     entries = [entry for entry in await bucket.entries() if entry.key.startswith("agent.")]
     table = await stored_table_id(bucket, TABLE_KEY)
@@ -129,13 +131,13 @@ async def plan_from(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) 
     return await asyncio.to_thread(plan_recovery, snapshot, present)
 
 
-async def write_back(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:
+async def restore_agents(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:
     """The plan that was carried out; `ClusterUnavailable` when the engine did not take all of it."""
-    first = await plan_from(bucket, snapshot, copy)
+    first = await plan_from_bucket(bucket, snapshot, copy)
     plan, tries = first, 0
     while True:
         try:
-            await _carry_out(bucket, plan)
+            await _execute_plan(bucket, plan)
             return first
         except (
             Conflict,
@@ -148,46 +150,46 @@ async def write_back(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy)
                 ) from error
             log.info("Restoring agents continues: %s", error)
             await asyncio.sleep(0)
-        plan = await plan_from(bucket, snapshot, copy)
+        plan = await plan_from_bucket(bucket, snapshot, copy)
 
 
-async def _carry_out(bucket: Bucket, plan: RecoveryPlan) -> None:
+async def _execute_plan(bucket: Bucket, plan: RecoveryPlan) -> None:
     """Deletes agents last, because a repeated try must still see which hosts enrolled again."""
     taken = {agent.id for agent in plan.drop}
     for agent in plan.outdated:
-        await bucket.write(await _without(bucket, agent))
+        await bucket.write(await _deletion_writes(bucket, agent))
     for agent in plan.change:
-        await bucket.write([_record(agent, agent.revision)])
-    await _add(bucket, [agent for agent in plan.add if agent.id not in taken])
+        await bucket.write([_record_write(agent, agent.revision)])
+    await _add_agents(bucket, [agent for agent in plan.add if agent.id not in taken])
     for agent in plan.drop:
-        await bucket.write(await _without(bucket, agent))
-    await _add(bucket, [agent for agent in plan.add if agent.id in taken])
+        await bucket.write(await _deletion_writes(bucket, agent))
+    await _add_agents(bucket, [agent for agent in plan.add if agent.id in taken])
 
 
-async def _add(bucket: Bucket, agents: Sequence[Agent]) -> None:
+async def _add_agents(bucket: Bucket, agents: Sequence[Agent]) -> None:
     for first in range(0, len(agents), AGENTS_AT_ONCE):
         writes: list[BucketWrite] = []
         for agent in agents[first : first + AGENTS_AT_ONCE]:
-            writes += [_record(agent, 0), *_claims(agent)]
+            writes += [_record_write(agent, 0), *_claim_writes(agent)]
         await bucket.write(writes)
 
 
-async def _without(bucket: Bucket, agent: Agent) -> list[BucketWrite]:
+async def _deletion_writes(bucket: Bucket, agent: Agent) -> list[BucketWrite]:
     """The writes that delete the record and its claims."""
     writes = [BucketWrite(key=model.agent_key(agent.id), value=None, revision=agent.revision)]
-    for key in model.claims_of(agent):
+    for key in model.claim_keys(agent):
         entry = await bucket.get(key)
         if entry is not None and model.decode_claim(entry.value).id == agent.id:
             writes.append(BucketWrite(key=key, value=None, revision=entry.revision))
     return writes
 
 
-def _record(agent: Agent, revision: int) -> BucketWrite:
+def _record_write(agent: Agent, revision: int) -> BucketWrite:
     return BucketWrite(key=model.agent_key(agent.id), value=model.encode_agent(agent), revision=revision)
 
 
-def _claims(agent: Agent) -> list[BucketWrite]:
+def _claim_writes(agent: Agent) -> list[BucketWrite]:
     if agent.removed:
         return []
     claim = model.encode_claim(NameClaim(id=agent.id, at=agent.added_at))
-    return [BucketWrite(key=key, value=claim, revision=0) for key in model.claims_of(agent)]
+    return [BucketWrite(key=key, value=claim, revision=0) for key in model.claim_keys(agent)]

@@ -31,7 +31,7 @@ from garrison.core.tasks import Stop, TaskSet, keep_running
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.enrollment_store import EnrollmentStore, NewAgent, StatusLookup
 from garrison.registry.import_store import ImportStore
-from garrison.registry.importing import Groups, ImportPlan, highest, plan_import
+from garrison.registry.importing import Groups, ImportPlan, highest_agent_id, plan_import
 from garrison.registry.keys_view import RegistryView
 from garrison.registry.lookup_store import AgentLookup
 from garrison.registry.model import Agent
@@ -60,7 +60,7 @@ class Registry(AgentTable):
     ) -> None:
         """`turn` as in `EnrollmentStore`, `gather_s` as in `WriteBatcher`."""
         self._clock = clock
-        self.view = ViewStore(home, clock, self._present_view)
+        self.view = ViewStore(home, clock, self._current_view)
         super().__init__(self.view.is_old.set)
         self.sync = RegistrySync(self, link, clock, entropy, self.view.is_old.set)
         self.lookup = AgentLookup(self, self.sync, clock)
@@ -89,7 +89,7 @@ class Registry(AgentTable):
             if self.view.is_old.is_set():
                 await self.view.save()
 
-    def _present_view(self) -> RegistryView:
+    def _current_view(self) -> RegistryView:
         copy = self.sync.copy()
         return RegistryView(agents=self.snapshot(), position=copy.position, table=copy.table)
 
@@ -185,5 +185,5 @@ class Registry(AgentTable):
             return plan
         self.sync.require_attached()
         done = await self._imports.carry_out(plan, path)
-        self.highest_id = max(self.highest_id, highest(plan.add))
+        self.highest_id = max(self.highest_id, highest_agent_id(plan.add))
         return done

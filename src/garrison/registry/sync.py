@@ -78,7 +78,7 @@ class RegistrySync:
     async def _watch_table(self, stop: Stop) -> None:
         """Watches again at once when another table replaces the followed one."""
         while not stop.is_set():
-            await self._follow(await self.bucket(), stop)
+            await self._follow_changes(await self.bucket(), stop)
 
     async def bucket(self) -> Bucket:
         """The bucket `agents`."""
@@ -125,10 +125,10 @@ class RegistrySync:
         if self._is_ahead():
             raise ClusterDataLost(self.alarm())
 
-    async def _follow(self, bucket: Bucket, stop: Stop) -> None:
+    async def _follow_changes(self, bucket: Bucket, stop: Stop) -> None:
         """Applies the table's changes until `stop`, or until the engine has another table."""
-        table = await self._read_table(bucket)
-        if not await self._holds(table, bucket):
+        table = await self._read_table_id(bucket)
+        if not await self._is_table_continuous(table, bucket):
             self._detach()
             await pause(self._clock, LOOK_AGAIN_S, stop)
             return
@@ -136,46 +136,46 @@ class RegistrySync:
         known = [model.agent_key(agent.id) for agent in self._agents.snapshot()]
 
         async def is_same() -> bool:
-            return (await self._read_table(bucket)).id == self._followed.id and await self._has_last_change(
-                bucket
-            )
+            return (
+                await self._read_table_id(bucket)
+            ).id == self._followed.id and await self._has_last_change(bucket)
 
         async for change in bucket.watch(stop, after, known, is_same):
             if isinstance(change, CaughtUp):
                 self._end_catching_up()
                 continue
             if change.key == TABLE_KEY:
-                if isinstance(change, BucketEntry) and not self._take_table(change):
+                if isinstance(change, BucketEntry) and not self._apply_table_id(change):
                     return
             elif change.key.startswith("agent."):
-                self._apply(change, change.key.removeprefix("agent."))
+                self._apply_change(change, change.key.removeprefix("agent."))
             self.position = max(self.position, change.revision)
 
-    def _apply(self, change: BucketEntry | Removed, identity: str) -> None:
+    def _apply_change(self, change: BucketEntry | Removed, identity: str) -> None:
         if isinstance(change, Removed) and not change.revision:
             self._missing.add(identity)
             return
         self._missing.discard(identity)
         self._kept.discard(identity)
         if isinstance(change, BucketEntry):
-            self._agents.take_entry(change)
+            self._agents.apply_bucket_entry(change)
         else:
             self._agents.drop(identity)
 
-    async def _read_table(self, bucket: Bucket) -> TableId:
+    async def _read_table_id(self, bucket: Bucket) -> TableId:
         try:
             return await read_table_id(bucket, TABLE_KEY, self._entropy)
         except PeerError as error:
             log.error("The id of the engine's table of agents is ignored: %s", error.reason)
             return TableId()
 
-    async def _holds(self, table: TableId, bucket: Bucket) -> bool:
+    async def _is_table_continuous(self, table: TableId, bucket: Bucket) -> bool:
         """True when the engine's table continues the agents in memory; False when the engine lost them.
 
         Copies of an early version have no table id. One agent with the same key in the engine proves such a copy.
         """
         agents = self._agents.snapshot()
-        if self._table.id and table.holds_for(self.copy()):
+        if self._table.id and table.is_continuation_of(self.copy()):
             return True
         if not agents:
             self.former = self.copy() if self._table.id else None
@@ -209,13 +209,13 @@ class RegistrySync:
         self._is_detached, self._missing, self._kept, self._followed = False, set(), set(), table
         if self._table.id in ("", table.id):
             self._table = table
-            self.position = await self._proven(bucket)
+            self.position = await self._find_common_revision(bucket)
         else:
             self.position = 0
         self._agents.forget_revisions(self.position)
         return self.position
 
-    async def _proven(self, bucket: Bucket) -> int:
+    async def _find_common_revision(self, bucket: Bucket) -> int:
         """The revision up to which this node and the engine have the same history; 0 when this is not certain.
 
         The newest unchanged record proves it, because no other engine has the same key at the same revision by chance.
@@ -247,7 +247,7 @@ class RegistrySync:
         for identity in identities:
             self._agents.drop(identity)
 
-    def _take_table(self, entry: BucketEntry) -> bool:
+    def _apply_table_id(self, entry: BucketEntry) -> bool:
         """False when the engine has another table. A new id that replaces the followed one means a recovery."""
         try:
             table = decode_table_id(entry.value)
@@ -256,7 +256,7 @@ class RegistrySync:
             return True
         if table.id == self._followed.id:
             return True
-        if not table.holds_for(TableCopy(self._followed)):
+        if not table.is_continuation_of(TableCopy(self._followed)):
             return False
         if self._table.id == self._followed.id:
             self._table = table

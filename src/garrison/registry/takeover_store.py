@@ -64,8 +64,8 @@ def load_takeover(home: Home) -> Takeover | None:
     """The waiting agents; None when there are none. `StoreError` when the files cannot be read."""
     if not home.takeover.is_dir():
         return None
-    keys = _read(home.takeover / "client.keys", MAX_KEYS_BYTES)
-    groups = _read(home.takeover / "groups.json", MAX_GROUPS_BYTES)
+    keys = _read_file_or_empty(home.takeover / "client.keys", MAX_KEYS_BYTES)
+    groups = _read_file_or_empty(home.takeover / "groups.json", MAX_GROUPS_BYTES)
     return Takeover(keys=keys_text(keys), groups=decode_groups(groups or b"{}", "groups.json"))
 
 
@@ -85,12 +85,12 @@ def decode_groups(text: bytes, path: str) -> dict[str, list[str]]:
         groups: Any = json.loads(text)
     except (ValueError, RecursionError) as error:
         raise StoreError(path, "it is not JSON") from error
-    if not isinstance(groups, dict) or not all(map(_are_groups, groups.values())):
+    if not isinstance(groups, dict) or not all(map(_are_valid_group_names, groups.values())):
         raise StoreError(path, f"it is not a JSON object of agents with at most {MAX_GROUPS} groups each")
     return groups
 
 
-def _are_groups(names: object) -> bool:
+def _are_valid_group_names(names: object) -> bool:
     if not isinstance(names, list) or not 0 < len(names) <= MAX_GROUPS:
         return False
     try:
@@ -99,7 +99,7 @@ def _are_groups(names: object) -> bool:
         return False
 
 
-def _read(path: Path, maximum: int) -> bytes:
+def _read_file_or_empty(path: Path, maximum: int) -> bytes:
     """The content of a file; empty when there is no file."""
     try:
         with path.open("rb") as file:

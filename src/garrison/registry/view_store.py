@@ -83,4 +83,4 @@ class ViewStore:
                 make_folder(path.parent)
             self._key_file.write(keys_view.client_keys_text(view.agents).encode(), self._clock.now())
             write_atomic(self._home.registry_view, keys_view.encode_view(view))
-            write_atomic(self._home.agents_timestamp, keys_view.timestamps_text(view.agents).encode())
+            write_atomic(self._home.agents_timestamp, keys_view.format_timestamps_file(view.agents).encode())

@@ -32,7 +32,7 @@ from garrison.analysis.sigma.model import (
 from garrison.analysis.sigma.sources import DECODER_SOURCE, SOURCES, fields_of
 from garrison.analysis.source import SourceFile
 from garrison.core.log import printable
-from garrison.sigma.formula import NotExpressible, formula_of, missing_fields
+from garrison.sigma.formula import NotExpressible, missing_fields, translate_rule
 
 LEVELS = {"INFORMATIONAL": 3, "LOW": 5, "MEDIUM": 8, "HIGH": 12, "CRITICAL": 14}
 """Our levels for Sigma's. A rule without a level counts as medium."""
@@ -57,7 +57,7 @@ _Parsed = SigmaRule | SigmaCorrelationRule
 # A node decides when an event arrives. So it supports conditions that more events can only make true: `gt` and `gte`.
 
 
-def correlation_of(
+def convert_correlation(
     rule: SigmaCorrelationRule, uuids: Mapping[str, set[str]], names: Mapping[str, str]
 ) -> CorrelationLogic:
     """Return the logic of a correlation. Raises `NotExpressible`.
@@ -73,30 +73,32 @@ def correlation_of(
     if isinstance(condition.fieldref, list):
         raise NotExpressible("the correlation counts the values of several fields")
     aliases = {
-        (_uuid(reference.reference, uuids), alias): field
+        (_resolve_rule_uuid(reference.reference, uuids), alias): field
         for alias, fields in rule.aliases.aliases.items()
         for reference, field in fields.mapping.items()
     }
     counted = []
-    for uuid in (_uuid(each.reference, uuids) for each in rule.rules or ()):
+    for uuid in (_resolve_rule_uuid(rule_reference.reference, uuids) for rule_reference in rule.rules or ()):
         own = (aliases.get((uuid, name), name) for name in (*(rule.group_by or ()), condition.fieldref or ""))
         *group_by, field = (names.get(name, name) for name in own)
         counted.append(CorrelatedRule(uuid, tuple(group_by), field))
     if not counted:
         raise NotExpressible("the correlation names no rule")
     minimum = len(counted) if kind == "temporal_ordered" else 1
-    count = _count(condition, minimum, len(counted) if kind.startswith("temporal") else MAX_COUNT)
+    count = _parse_threshold(condition, minimum, len(counted) if kind.startswith("temporal") else MAX_COUNT)
     return CorrelationLogic(kind, tuple(counted), count, rule.timespan.seconds, rule.generate)
 
 
-def _uuid(reference: str, uuids: Mapping[str, set[str]]) -> str:
-    found = uuids.get(reference, set())
-    if len(found) != 1:
-        raise NotExpressible(f"the correlation needs one rule '{reference}'; the files have {len(found)}")
-    return next(iter(found))
+def _resolve_rule_uuid(reference: str, uuids: Mapping[str, set[str]]) -> str:
+    candidates = uuids.get(reference, set())
+    if len(candidates) != 1:
+        raise NotExpressible(
+            f"the correlation needs one rule '{reference}'; the files have {len(candidates)}"
+        )
+    return next(iter(candidates))
 
 
-def _count(condition: SigmaCorrelationCondition, minimum: int, maximum: int) -> int:
+def _parse_threshold(condition: SigmaCorrelationCondition, minimum: int, maximum: int) -> int:
     operator = condition.op.name.lower()
     if operator not in ("gt", "gte"):
         raise NotExpressible(f"the condition `{operator}` is decided only after the time span; use gt or gte")
@@ -154,16 +156,18 @@ def convert(
     for path, rule in parsed:
         uuid = str(rule.id)
         try:
-            _check(rule, result.paths)
+            _validate_rule(rule, result.paths)
             if isinstance(rule, SigmaRule):
-                made = _converted(rule, _detection(rule, filters, options), number_of)
+                made = _make_converted_rule(rule, _convert_detection(rule, filters, options), number_of)
             else:
-                made = _converted(rule, correlation_of(rule, uuids, options.names), number_of)
+                made = _make_converted_rule(rule, convert_correlation(rule, uuids, options.names), number_of)
         except _WRONG_INPUT as error:
-            result.refused.append(UnconvertedRule(path=path, title=_plain(rule.title), reason=_reason(error)))
+            result.refused.append(
+                UnconvertedRule(path=path, title=_to_single_line(rule.title), reason=_describe_error(error))
+            )
         else:
             result.rules[uuid], result.paths[uuid] = made, path
-    _refuse_unfounded(result)
+    _refuse_broken_correlations(result)
     return result
 
 
@@ -174,19 +178,19 @@ def _parse_all(
     filters: list[SigmaFilter] = []
     for file in files:
         try:
-            collection = _parse(file.text)
+            collection = _parse_collection(file.text)
         except _WRONG_INPUT as error:
-            refused.append(UnconvertedRule(path=file.path, reason=_reason(error)))
+            refused.append(UnconvertedRule(path=file.path, reason=_describe_error(error)))
             continue
         rules += [(file.path, rule) for rule in collection.rules]
-        filters += [each for each in collection.filters if not each.errors]
+        filters += [sigma_filter for sigma_filter in collection.filters if not sigma_filter.errors]
         of_rules = {id(fault) for rule in collection.rules for fault in rule.errors}
         others = (fault for fault in collection.errors if id(fault) not in of_rules)
-        refused += [UnconvertedRule(path=file.path, reason=_reason(fault)) for fault in others]
+        refused += [UnconvertedRule(path=file.path, reason=_describe_error(fault)) for fault in others]
     return rules, filters
 
 
-def _parse(text: bytes) -> SigmaCollection:
+def _parse_collection(text: bytes) -> SigmaCollection:
     if len(text) > MAX_FILE_BYTES:
         raise NotExpressible(f"the file is longer than {MAX_FILE_BYTES} bytes")
     depth = 0
@@ -194,7 +198,9 @@ def _parse(text: bytes) -> SigmaCollection:
         depth += isinstance(step, yaml.CollectionStartEvent) - isinstance(step, yaml.CollectionEndEvent)
         if depth > MAX_DEPTH:
             raise NotExpressible("the file has too many nested levels")
-    documents = [each for each in yaml.load_all(text, _RuleLoader) if each is not None]
+    documents = [
+        yaml_document for yaml_document in yaml.load_all(text, _RuleLoader) if yaml_document is not None
+    ]
     if not documents:
         raise NotExpressible("the file contains no rule")
     return SigmaCollection.from_dicts(
@@ -202,7 +208,7 @@ def _parse(text: bytes) -> SigmaCollection:
     )
 
 
-def _check(rule: _Parsed, paths: Mapping[str, str]) -> None:
+def _validate_rule(rule: _Parsed, paths: Mapping[str, str]) -> None:
     if rule.errors:
         raise NotExpressible("; ".join(map(str, rule.errors)))
     if rule.id is None:
@@ -213,16 +219,16 @@ def _check(rule: _Parsed, paths: Mapping[str, str]) -> None:
         raise NotExpressible(f"a rule in {paths[str(rule.id)]} has the same id")
 
 
-def _detection(rule: SigmaRule, filters: list[SigmaFilter], options: SourceOptions) -> DetectionLogic:
+def _convert_detection(rule: SigmaRule, filters: list[SigmaFilter], options: SourceOptions) -> DetectionLogic:
     words = (rule.logsource.product, rule.logsource.category, rule.logsource.service)
     source = "/".join(filter(None, words)).lower()
     if options.decoder is not None:
         source = DECODER_SOURCE + options.decoder
     elif source not in SOURCES:
         raise NotExpressible(f"the log source {source} is unknown: name its decoder with --decoder")
-    for each in filters:
-        each.apply_on_rule(rule)
-    formula = formula_of(rule, options.names)
+    for sigma_filter in filters:
+        sigma_filter.apply_on_rule(rule)
+    formula = translate_rule(rule, options.names)
     compile_formula(formula)
     provided = fields_of(source)
     if provided is not None and (missing := missing_fields(formula, provided)):
@@ -230,24 +236,24 @@ def _detection(rule: SigmaRule, filters: list[SigmaFilter], options: SourceOptio
     return DetectionLogic(source, formula)
 
 
-def _converted(
+def _make_converted_rule(
     rule: _Parsed, logic: DetectionLogic | CorrelationLogic, number_of: Callable[[str], int]
 ) -> ConvertedRule:
-    techniques = (found[1].upper() for tag in rule.tags if (found := _TECHNIQUE.fullmatch(str(tag))))
+    techniques = (match[1].upper() for tag in rule.tags if (match := _TECHNIQUE.fullmatch(str(tag))))
     made = ConvertedRule(
         id=number_of(str(rule.id)),
         uuid=str(rule.id),
-        title=_plain(rule.title),
+        title=_to_single_line(rule.title),
         level=LEVELS[rule.level.name if rule.level is not None else "MEDIUM"],
         logic=logic,
-        author=_plain(rule.author),
+        author=_to_single_line(rule.author),
         techniques=tuple(dict.fromkeys(techniques)),
     )
     # Read it as a node will, so that one odd rule cannot break the whole set.
     return msgspec.json.decode(msgspec.json.encode(made), type=ConvertedRule)
 
 
-def _refuse_unfounded(result: Conversion) -> None:
+def _refuse_broken_correlations(result: Conversion) -> None:
     """Refuse the correlations that count a refused rule or themselves."""
     correlations = {
         uuid: rule.logic for uuid, rule in result.rules.items() if isinstance(rule.logic, CorrelationLogic)
@@ -260,13 +266,13 @@ def _refuse_unfounded(result: Conversion) -> None:
             result.refused.append(UnconvertedRule(path=result.paths.pop(uuid), title=title, reason=reason))
 
 
-def _plain(text: object) -> str:
+def _to_single_line(text: object) -> str:
     return printable(" ".join(str(text or "").split()), MAX_TEXT)
 
 
-def _reason(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     if isinstance(error, RecursionError):
         return TOO_DEEP
     if isinstance(error, _WRONG_TYPE):
         return "invalid Sigma rule: a member has the wrong type"
-    return _plain(f"invalid YAML: {error}" if isinstance(error, yaml.YAMLError) else error)
+    return _to_single_line(f"invalid YAML: {error}" if isinstance(error, yaml.YAMLError) else error)

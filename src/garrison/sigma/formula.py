@@ -35,9 +35,11 @@ class NotExpressible(ValueError):
     """A Sigma rule cannot be converted; the text has the reason."""
 
 
-def formula_of(rule: SigmaRule, names: Mapping[str, str]) -> Formula:
+def translate_rule(rule: SigmaRule, names: Mapping[str, str]) -> Formula:
     """Return the formula of a rule, with the fields in `names` renamed. Raises `NotExpressible` or `SigmaError`."""
-    return _any_of(_formula(condition.parsed, names) for condition in rule.detection.parsed_condition)
+    return _make_disjunction(
+        _translate_node(condition.parsed, names) for condition in rule.detection.parsed_condition
+    )
 
 
 def missing_fields(formula: Formula, provided: Container[bytes]) -> set[str]:
@@ -53,22 +55,22 @@ def missing_fields(formula: Formula, provided: Container[bytes]) -> set[str]:
     return set() if field_key(formula.field.encode()) in provided else {formula.field}
 
 
-def _formula(node: Any, names: Mapping[str, str]) -> Formula:
+def _translate_node(node: Any, names: Mapping[str, str]) -> Formula:
     match node:
         case conditions.ConditionAND():
-            return Conjunction(tuple(_formula(each, names) for each in node.args))
+            return Conjunction(tuple(_translate_node(operand, names) for operand in node.args))
         case conditions.ConditionOR():
-            return _any_of(_formula(each, names) for each in node.args)
+            return _make_disjunction(_translate_node(operand, names) for operand in node.args)
         case conditions.ConditionNOT():
-            return Negation(_formula(node.args[0], names))
+            return Negation(_translate_node(node.args[0], names))
         case conditions.ConditionFieldEqualsValueExpression():
-            return _test(names.get(node.field, node.field), node.value, names)
+            return _translate_value(names.get(node.field, node.field), node.value, names)
         case conditions.ConditionValueExpression():
-            return _test("", node.value, names)
+            return _translate_value("", node.value, names)
     raise NotExpressible("a part of the condition selects nothing")
 
 
-def _any_of(formulas: Iterable[Formula]) -> Formula:
+def _make_disjunction(formulas: Iterable[Formula]) -> Formula:
     """Return the disjunction, with all texts of one field in one test."""
     texts: dict[str, list[TextTest]] = {}
     others: list[Formula] = []
@@ -78,11 +80,11 @@ def _any_of(formulas: Iterable[Formula]) -> Formula:
                 texts.setdefault(part.field, []).append(part)
             else:
                 others.append(part)
-    parts = (*map(_joined, texts.values()), *others)
+    parts = (*map(_merge_text_tests, texts.values()), *others)
     return parts[0] if len(parts) == 1 else Disjunction(parts)
 
 
-def _joined(tests: list[TextTest]) -> TextTest:
+def _merge_text_tests(tests: list[TextTest]) -> TextTest:
     return TextTest(
         tests[0].field,
         equals=tuple(text for test in tests for text in test.equals),
@@ -92,22 +94,24 @@ def _joined(tests: list[TextTest]) -> TextTest:
     )
 
 
-def _test(field: str, value: Any, names: Mapping[str, str]) -> Formula:
+def _translate_value(field: str, value: Any, names: Mapping[str, str]) -> Formula:
     match value:
         case types.SigmaString():
-            return _text_test(field, list(value.s), is_cased=isinstance(value, types.SigmaCasedString))
+            return _translate_text(field, list(value.s), is_cased=isinstance(value, types.SigmaCasedString))
         case types.SigmaExpansion():
-            return _any_of(_test(field, each, names) for each in value.values)
+            return _make_disjunction(
+                _translate_value(field, alternative, names) for alternative in value.values
+            )
         case types.SigmaNull() | types.SigmaExists(exists=False):
             return Negation(model.ExistsTest(field))
         case types.SigmaExists():
             return model.ExistsTest(field)
         case types.SigmaBool():
-            return _text_test(field, [str(value.boolean).lower()])
+            return _translate_text(field, [str(value.boolean).lower()])
         case types.SigmaTimestampPart() | types.SigmaCompareExpression(number=types.SigmaTimestampPart()):
             raise NotExpressible("the rule compares a part of a timestamp")
         case types.SigmaNumber():
-            return _text_test(field, [str(value.number)])
+            return _translate_text(field, [str(value.number)])
         case types.SigmaRegularExpression():
             _refuse_placeholders(value.regexp.s)
             flags = "".join(sorted(_FLAGS[flag.name] for flag in value.flags))
@@ -126,7 +130,7 @@ def _test(field: str, value: Any, names: Mapping[str, str]) -> Formula:
     raise NotExpressible(f"a value of the type {type(value).__name__} is not supported")
 
 
-def _text_test(field: str, parts: list[Any], *, is_cased: bool = False) -> Formula:
+def _translate_text(field: str, parts: list[Any], *, is_cased: bool = False) -> Formula:
     """Return the test of a text with wildcards. A keyword has no field and may stand anywhere."""
     _refuse_placeholders(parts)
     if field and parts in ([], [""], ["-"]):

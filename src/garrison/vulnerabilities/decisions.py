@@ -16,9 +16,13 @@ from msgspec import Meta, Struct, field
 from msgspec.structs import replace
 
 from garrison.core.errors import PeerError, Refused
-from garrison.core.rpc import Document, Name, convert, encode, plain, text_limit
+from garrison.core.rpc import Document, Name, convert, encode, text_limit, to_json_values
 from garrison.vulnerabilities.feeds.model import CVE
-from garrison.vulnerabilities.verdicts.package_scope import PackageScope, distro_of, scope_of
+from garrison.vulnerabilities.verdicts.package_scope import (
+    PackageScope,
+    get_distro_qualifier,
+    parse_package_scope,
+)
 
 DECISIONS_FORMAT = 1
 MAX_DECISIONS = 10_000
@@ -76,7 +80,7 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
     def packages(self) -> PackageScope:
         """The packages of the decision. An unusable purl, which 0.3.0 accepted, matches none."""
         try:
-            return scope_of(self.package)
+            return parse_package_scope(self.package)
         except ValueError:
             return PackageScope(self.package)
 
@@ -99,7 +103,8 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
 
     def __str__(self) -> str:
         return (
-            f"{self.cve} in {self.package or 'all packages'} for {self.scope}: {_notes(self)}: {self.reason}"
+            f"{self.cve} in {self.package or 'all packages'} for {self.scope}: "
+            f"{_format_status_notes(self)}: {self.reason}"
         )
 
 
@@ -110,13 +115,15 @@ class DecisionFile(Struct, frozen=True):
     decisions: tuple[FindingDecision, ...] = ()
 
 
-def stamped(decision: FindingDecision, who: str, at: datetime) -> FindingDecision:
+def stamp_decision(decision: FindingDecision, who: str, at: datetime) -> FindingDecision:
     """Return the decision with author, time and id. Decisions about the same subject have the same id."""
     subject = encode([decision.cve, decision.scope, decision.package, decision.version])
     return replace(decision, id=hashlib.sha256(subject).hexdigest()[:16], who=who, at=at, is_scoped=True)
 
 
-def superseded(known: Iterable[FindingDecision], added: Iterable[FindingDecision]) -> list[FindingDecision]:
+def find_superseded(
+    known: Iterable[FindingDecision], added: Iterable[FindingDecision]
+) -> list[FindingDecision]:
     """Return the decisions that 0.3.0 imported from the same statements as the `added` ones, without their purl."""
     statements = {
         (new.cve, new.packages.name, new.version, new.reason)
@@ -130,7 +137,7 @@ def superseded(known: Iterable[FindingDecision], added: Iterable[FindingDecision
     ]
 
 
-def breadth_problem(decisions: Iterable[FindingDecision], at: datetime) -> str:
+def describe_broad_decisions(decisions: Iterable[FindingDecision], at: datetime) -> str:
     """Return a text for the status about valid decisions that may be too broad; empty without any."""
     broad = [decision for decision in decisions if decision.may_be_too_broad and decision.holds_at(at)]
     if not broad:
@@ -141,24 +148,24 @@ def breadth_problem(decisions: Iterable[FindingDecision], at: datetime) -> str:
     )
 
 
-def _notes(decision: FindingDecision) -> str:
+def _format_status_notes(decision: FindingDecision) -> str:
     return decision.kind + (f" until {decision.until}" if decision.until else "")
 
 
 def to_openvex(decisions: Sequence[FindingDecision], author: str, at: datetime) -> Document:
     """Return an OpenVEX document with one statement for each decision."""
-    statements = [_statement(each) for each in decisions]
+    statements = [_to_vex_statement(decision) for decision in decisions]
     return {
         "@context": "https://openvex.dev/ns/v0.2.0",
         "@id": f"{_PRODUCT}vex:{hashlib.sha256(encode(statements)).hexdigest()}",
         "author": author,
-        "timestamp": plain(at),
+        "timestamp": to_json_values(at),
         "version": 1,
         "statements": statements,
     }
 
 
-def _statement(decision: FindingDecision) -> Document:
+def _to_vex_statement(decision: FindingDecision) -> Document:
     product: Document = {"@id": _PRODUCT + quote(decision.scope, ":")}
     if decision.package:
         version = f"@{quote(decision.version, '')}" if decision.version else ""
@@ -172,10 +179,10 @@ def _statement(decision: FindingDecision) -> Document:
     is_accepted = decision.kind == "accepted"
     statement = {
         "vulnerability": {"name": decision.cve},
-        "timestamp": plain(decision.at),
+        "timestamp": to_json_values(decision.at),
         "products": [product],
         "status": "affected" if is_accepted else "not_affected",
-        "status_notes": _notes(decision),
+        "status_notes": _format_status_notes(decision),
         "justification": "" if is_accepted else decision.justification,
         "action_statement" if is_accepted else "impact_statement": decision.reason,
     }
@@ -217,17 +224,23 @@ def from_openvex(document: Document) -> tuple[list[FindingDecision], int]:
     try:
         parsed = convert(document, _VexDocument)
         newest = {}
-        for each in sorted(parsed.statements, key=lambda each: each.timestamp or parsed.timestamp):
-            for subject in _subjects(each) if CVE.fullmatch(each.vulnerability.name) else ():
-                newest[encode(subject)] = subject, each
-        used = [(subject | verdict, each) for subject, each in newest.values() if (verdict := _decided(each))]
+        for statement in sorted(
+            parsed.statements, key=lambda statement: statement.timestamp or parsed.timestamp
+        ):
+            for subject in _parse_subjects(statement) if CVE.fullmatch(statement.vulnerability.name) else ():
+                newest[encode(subject)] = subject, statement
+        used = [
+            (subject | verdict, statement)
+            for subject, statement in newest.values()
+            if (verdict := _parse_decision_fields(statement))
+        ]
         decisions = [convert(members, FindingDecision) for members, _ in used]
     except (PeerError, ValueError) as error:
         raise Refused(f"This is not a valid OpenVEX document: {error}", 1307) from error
-    return decisions, len(parsed.statements) - len({id(each) for _, each in used})
+    return decisions, len(parsed.statements) - len({id(statement) for _, statement in used})
 
 
-def _decided(statement: _VexStatement) -> Document:
+def _parse_decision_fields(statement: _VexStatement) -> Document:
     notes = _NOTES.fullmatch(statement.status_notes)
     kind, until = notes.groups() if notes else ("not_affected", None)
     if statement.status != ("affected" if kind == "accepted" else "not_affected"):
@@ -236,7 +249,7 @@ def _decided(statement: _VexStatement) -> Document:
     return {"kind": kind, "until": until, "reason": reason[:1000], "justification": statement.justification}
 
 
-def _subjects(statement: _VexStatement) -> Iterator[Document]:
+def _parse_subjects(statement: _VexStatement) -> Iterator[Document]:
     for product in statement.products:
         subject = {"cve": statement.vulnerability.name}
         own = re.fullmatch(rf"{_PRODUCT}(?:fleet|(agent|group):(.+))", product.id)
@@ -245,11 +258,11 @@ def _subjects(statement: _VexStatement) -> Iterator[Document]:
         if own and not product.subcomponents:
             yield subject
         for component in product.subcomponents if own else (product,):
-            if package := _package(component.identifiers.get("purl", component.id), is_own=bool(own)):
+            if package := _parse_purl(component.identifiers.get("purl", component.id), is_own=bool(own)):
                 yield subject | package
 
 
-def _package(text: str, *, is_own: bool) -> Document:
+def _parse_purl(text: str, *, is_own: bool) -> Document:
     """Return `package` and `version` for a purl; nothing if no host can have it.
 
     In our own products, `generic` means any type.
@@ -270,12 +283,12 @@ def _package(text: str, *, is_own: bool) -> Document:
         return {}
     kept = {
         name: value
-        for name, value in (("arch", qualifiers.get("arch")), ("distro", distro_of(qualifiers)))
+        for name, value in (("arch", qualifiers.get("arch")), ("distro", get_distro_qualifier(qualifiers)))
         if value
     }
     package = PackageURL(purl["type"], purl["namespace"], purl["name"], qualifiers=kept).to_string()
     try:
-        scope_of(package)
+        parse_package_scope(package)
     except ValueError:
         return {}
     return {"package": package, "version": version}

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Literal
 from urllib.parse import quote
 
-from garrison.core.rpc import Document, encode, plain
+from garrison.core.rpc import Document, encode, to_json_values
 from garrison.core.spreadsheet import guard_cell
 from garrison.vulnerabilities.reports import HostExposure, HostFinding
 
@@ -34,12 +34,12 @@ _NAMESPACES = _SYSTEM_NAMES | {"sles": "suse", "opensuse-leap": "opensuse", "ope
 _METHODS = {"2.0": "CVSSv2", "3.0": "CVSSv3", "3.1": "CVSSv31", "4.0": "CVSSv4"}
 
 
-def reference_of(release: str, record: str, cve: str) -> str:
+def advisory_url(release: str, record: str, cve: str) -> str:
     """Return the address of the distribution's page about a finding."""
     return _REFERENCES.get(release.partition(":")[0], _SUSE).format(cve=quote(cve), record=quote(record, ":"))
 
 
-def _known(**members: object) -> Document:
+def _non_empty_members(**members: object) -> Document:
     return {name: value for name, value in members.items() if value not in (None, "", {}, [])}
 
 
@@ -47,11 +47,11 @@ def _cvss_version(finding: HostFinding) -> str:
     return finding.vector[5:8] if finding.vector.startswith("CVSS:") else "2.0" if finding.vector else ""
 
 
-def _condition(finding: HostFinding) -> str:
+def _format_condition(finding: HostFinding) -> str:
     return f"Package less than {finding.fixed_version}" if finding.fixed_version else "Package unfixed"
 
 
-def _midnight(finding: HostFinding) -> str:
+def _format_published_time(finding: HostFinding) -> str:
     return f"{finding.published}T00:00:00Z" if finding.published else ""
 
 
@@ -61,12 +61,12 @@ def to_csv(findings: Sequence[HostFinding]) -> bytes:
     writer = csv.writer(text)
     writer.writerow(_COLUMNS)
     for finding in findings:
-        members = plain(finding) | {"decision": finding.decision}
+        members = to_json_values(finding) | {"decision": finding.decision}
         writer.writerow(guard_cell(members[name]) for name in _COLUMNS)
     return text.getvalue().encode(errors="replace")
 
 
-def _purl(finding: HostFinding) -> str:
+def _format_purl(finding: HostFinding) -> str:
     from packageurl import PackageURL
 
     version, qualifiers = (
@@ -89,31 +89,33 @@ def to_cyclonedx(
     Trivy needs an `application` as the root, the operating system as the parent of the packages, and its own properties
     for their sources.
     """
-    named = [(_purl(each), each) for each in findings]
+    named = [(_format_purl(host_finding), host_finding) for host_finding in findings]
     vendor, _, version = exposure.release.partition(":")
-    system = _known(type="operating-system", name=_SYSTEM_NAMES.get(vendor, vendor), version=version)
+    system = _non_empty_members(
+        type="operating-system", name=_SYSTEM_NAMES.get(vendor, vendor), version=version
+    )
     gaps = [{"name": "garrison:not_judged", "value": sentence} for sentence in exposure.not_judged]
-    root = _known(type="application", name=host, properties=gaps)
+    root = _non_empty_members(type="application", name=host, properties=gaps)
     return {
         "bomFormat": "CycloneDX",
         "specVersion": "1.6",
         "version": 1,
-        "metadata": {"timestamp": plain(at), "component": {"bom-ref": "host", **root}},
+        "metadata": {"timestamp": to_json_values(at), "component": {"bom-ref": "host", **root}},
         "components": [
             {"bom-ref": "system", **system},
-            *(_cyclonedx_package(purl, each) for purl, each in dict(named).items()),
+            *(_cyclonedx_package(purl, host_finding) for purl, host_finding in dict(named).items()),
         ],
         "dependencies": [
             {"ref": "host", "dependsOn": ["system"]},
             {"ref": "system", "dependsOn": list(dict(named))},
         ],
         "compositions": [{"aggregate": "incomplete", "dependencies": ["system"]}],
-        "vulnerabilities": [_cyclonedx_entry(purl, each) for purl, each in named],
+        "vulnerabilities": [_cyclonedx_entry(purl, host_finding) for purl, host_finding in named],
     }
 
 
 def _cyclonedx_package(purl: str, finding: HostFinding) -> Document:
-    source = _known(
+    source = _non_empty_members(
         SrcName=finding.source, SrcVersion=finding.source_version if finding.format == "deb" else ""
     )
     return {
@@ -133,14 +135,16 @@ def _cyclonedx_entry(purl: str, finding: HostFinding) -> Document:
         finding.severity.lower().replace("untriaged", "unknown"),
         _METHODS.get(_cvss_version(finding)),
     )
-    return _known(
+    return _non_empty_members(
         id=finding.cve,
         source={"name": finding.record, "url": finding.reference},
-        ratings=[_known(severity=severity, score=finding.cvss, method=method, vector=finding.vector)],
+        ratings=[
+            _non_empty_members(severity=severity, score=finding.cvss, method=method, vector=finding.vector)
+        ],
         description=finding.title,
         detail=finding.reason,
         recommendation=finding.fixed_version and f"Update {finding.source} to {finding.fixed_version}.",
-        published=_midnight(finding),
+        published=_format_published_time(finding),
         analysis=finding.decision
         and {"state": _ANALYSIS[finding.decision.kind], "detail": finding.decision.reason},
         affects=[{"ref": purl}],
@@ -148,8 +152,8 @@ def _cyclonedx_entry(purl: str, finding: HostFinding) -> Document:
 
 
 def _stock_members(finding: HostFinding) -> Document:
-    score = _known(base=finding.cvss, version=_cvss_version(finding))
-    return _known(
+    score = _non_empty_members(base=finding.cvss, version=_cvss_version(finding))
+    return _non_empty_members(
         enumeration="CVE",
         classification=score and "CVSS",
         score=score,
@@ -158,7 +162,7 @@ def _stock_members(finding: HostFinding) -> Document:
     )
 
 
-def alert_event(
+def to_alert_event(
     finding: HostFinding,
     status: Literal["Active", "Solved"],
     *,
@@ -172,16 +176,16 @@ def alert_event(
     source, `critical` or `exploited` for a known finding that got worse, and the number of findings without an alert.
     """
     is_active, name = status == "Active", finding.package
-    package = _known(
+    package = _non_empty_members(
         name=name,
         source=finding.source,
         version=finding.version,
         architecture=finding.architecture,
-        condition=_condition(finding),
+        condition=_format_condition(finding),
         binaries=list(binaries[:MAX_BINARIES]),
         binary_count=len(binaries) or None,
     )
-    members = _known(
+    members = _non_empty_members(
         cve=finding.cve,
         status=status,
         title=f"{finding.cve} affects {name}" if is_active else f"{finding.cve} affecting {name} was solved",
@@ -189,7 +193,7 @@ def alert_event(
         package=package,
         cvss=finding.vector and {f"cvss{_cvss_version(finding)[:1]}": {"base_score": finding.cvss}},
         rationale=finding.title,
-        published=_midnight(finding),
+        published=_format_published_time(finding),
         record=finding.record,
         reason=finding.reason if is_active else "",
         epss=finding.epss,
@@ -200,27 +204,27 @@ def alert_event(
     return encode({"vulnerability": members | _stock_members(finding)}).decode()
 
 
-def state_document(finding: HostFinding) -> Document:
+def to_state_document(finding: HostFinding) -> Document:
     """Return the members `package` and `vulnerability` of a document in `wazuh-states-vulnerabilities-*`."""
-    members = _known(
+    members = _non_empty_members(
         id=finding.cve,
         category="OS" if finding.format == "win" else "Packages",
         description=finding.title,
-        detected_at=plain(finding.since),
-        published_at=_midnight(finding),
-        scanner={"vendor": "Garrison", "source": finding.record, "condition": _condition(finding)},
+        detected_at=to_json_values(finding.since),
+        published_at=_format_published_time(finding),
+        scanner={"vendor": "Garrison", "source": finding.record, "condition": _format_condition(finding)},
         under_evaluation=finding.severity == "Untriaged",
     )
-    package = _known(
+    package = _non_empty_members(
         name=finding.package, version=finding.version, architecture=finding.architecture, type=finding.format
     )
     return {"package": package, "vulnerability": members | _stock_members(finding)}
 
 
-def former_item(finding: HostFinding) -> Document:
+def to_legacy_api_item(finding: HostFinding) -> Document:
     """Return an item of `GET /vulnerability/{agent_id}` of 4.7, which writes 0 for an unknown score."""
     scores = {_cvss_version(finding)[:1]: finding.cvss}
-    return _known(
+    return _non_empty_members(
         cve=finding.cve,
         name=finding.package,
         version=finding.version,
@@ -230,9 +234,9 @@ def former_item(finding: HostFinding) -> Document:
         severity=finding.severity,
         cvss2_score=scores.get("2", 0),
         cvss3_score=scores.get("3", 0),
-        detection_time=plain(finding.since),
+        detection_time=to_json_values(finding.since),
         title=f"{finding.cve} affects {finding.package}",
-        condition=_condition(finding),
-        published=plain(finding.published),
+        condition=_format_condition(finding),
+        published=to_json_values(finding.published),
         external_references=[finding.reference],
     )

@@ -39,17 +39,17 @@ class FindingAlerts:
             self._seen = self._unsaved = None
         if not deps.is_master() or state == self._seen or not deps.analysis.has_room():
             return False
-        cursor = await self._cursor()
-        found = await self._client.ask(EventRequest(self._client.context(feed), cursor), FindingEvents)
+        cursor = await self._load_cursor()
+        batch = await self._client.ask(EventRequest(self._client.context(feed), cursor), FindingEvents)
         if not deps.is_master():
             return False
-        for identity, text in found.events:
+        for identity, text in batch.events:
             if agent := deps.registry.agent(identity):
                 deps.analysis.emit_internal_event(
                     agent, LOCATION, text.encode(), deps.clock.now().timestamp()
                 )
                 await asyncio.sleep(0)
-        for identity, count in found.omitted.items():
+        for identity, count in batch.omitted.items():
             self.omitted += count
             log.warning(
                 "%d findings of agent %s have changed without an alert, because there are too many.",
@@ -57,22 +57,22 @@ class FindingAlerts:
                 identity,
             )
         is_moved = (
-            found.hosts or found.cursor.target != cursor.target or found.cursor.done.feed != cursor.done.feed
+            batch.hosts or batch.cursor.target != cursor.target or batch.cursor.done.feed != cursor.done.feed
         )
         if is_moved:
-            self._unsaved = found.cursor
-            await self._save()
-        has_more = bool(is_moved and (cursor.target or found.cursor.target))
+            self._unsaved = batch.cursor
+            await self._save_cursor()
+        has_more = bool(is_moved and (cursor.target or batch.cursor.target))
         self._seen = None if has_more else state
         return has_more
 
-    async def _save(self) -> None:
+    async def _save_cursor(self) -> None:
         if self._unsaved:
             await (await self._deps.link.bucket(BUCKET)).put(KEY, encode(self._unsaved))
             self._unsaved = None
 
-    async def _cursor(self) -> AlertCursor:
-        await self._save()
+    async def _load_cursor(self) -> AlertCursor:
+        await self._save_cursor()
         entry = await (await self._deps.link.bucket(BUCKET)).get(KEY)
         try:
             return decode(entry.value, AlertCursor) if entry else AlertCursor()

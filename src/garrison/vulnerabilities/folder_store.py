@@ -17,7 +17,7 @@ from garrison.core.errors import PeerError, StoreError
 from garrison.core.files import make_folder
 from garrison.core.rpc import decode
 from garrison.filesync import manifest
-from garrison.hosts.schema import moment_of
+from garrison.hosts.schema import to_timestamp_us
 from garrison.vulnerabilities.decisions import DECISIONS_FORMAT, DecisionFile, FindingDecision
 from garrison.vulnerabilities.feeds.model import FeedError
 from garrison.vulnerabilities.rpc import MAX_FEED_BYTES, PublishedFeed
@@ -40,7 +40,7 @@ def part_path(digest: str) -> str:
     return f"{SHARED}/{digest}.part"
 
 
-def _imported(path: Path) -> int:
+def _parse_import_timestamp(path: Path) -> int:
     return int(path.name.partition("-")[0])
 
 
@@ -52,7 +52,7 @@ class VulnerabilityFolder:
         self._kept = root / "queue/feeds"
         self._decoded: dict[str, tuple[bytes, Any]] = {}
 
-    def _read(self, name: str, kind: type[T]) -> T | None:
+    def _read_json_file(self, name: str, kind: type[T]) -> T | None:
         try:
             content = (self.root / name).read_bytes()
             if name not in self._decoded or self._decoded[name][0] != content:
@@ -66,22 +66,22 @@ class VulnerabilityFolder:
 
     def published(self) -> PublishedFeed | None:
         """Return the cluster's feed."""
-        return self._read(FEED, PublishedFeed)
+        return self._read_json_file(FEED, PublishedFeed)
 
     def decisions(self) -> tuple[FindingDecision, ...]:
         """Return all decisions, oldest first."""
-        file = self._read(DECISIONS, DecisionFile) or DecisionFile()
+        file = self._read_json_file(DECISIONS, DecisionFile) or DecisionFile()
         if file.format > DECISIONS_FORMAT:
             raise StoreError(DECISIONS, f"it has format {file.format}, which only a newer release reads")
         return file.decisions
 
     def parts(self) -> set[str]:
         """Return the shared files of all parts on this disk."""
-        return {part_path(each.stem) for each in (self.root / SHARED).glob("*.part")}
+        return {part_path(part_file.stem) for part_file in (self.root / SHARED).glob("*.part")}
 
     def copy_of(self, feed: PublishedFeed) -> Path:
         """Return the place of a feed's whole copy."""
-        return self._kept / f"{moment_of(feed.imported)}-{feed.digest}.feed"
+        return self._kept / f"{to_timestamp_us(feed.imported)}-{feed.digest}.feed"
 
     def assemble(self, feed: PublishedFeed) -> None:
         """Make the whole copy unless it exists. Raises OSError while a part is missing."""
@@ -89,25 +89,29 @@ class VulnerabilityFolder:
             return
         make_folder(self._kept)
         with (unfinished := self._kept / "assembled").open("wb") as file:
-            file.writelines((self.root / part_path(each)).read_bytes() for each in feed.parts)
+            file.writelines((self.root / part_path(digest)).read_bytes() for digest in feed.parts)
         unfinished.replace(self.copy_of(feed))
         copies = self.copies()
-        while len(copies) > 3 and sum(each.stat().st_size for each in copies) > MAX_KEPT_BYTES:
+        while len(copies) > 3 and sum(feed_copy.stat().st_size for feed_copy in copies) > MAX_KEPT_BYTES:
             # The removal that leaves the smallest gap keeps the past covered evenly. The newest two are in use.
             gaps = {
-                at: _imported(copies[at + 1]) - _imported(copies[at - 1]) for at in range(1, len(copies) - 2)
+                at: _parse_import_timestamp(copies[at + 1]) - _parse_import_timestamp(copies[at - 1])
+                for at in range(1, len(copies) - 2)
             }
             copies.pop(min(gaps, key=gaps.__getitem__)).unlink()
 
     def copies(self) -> list[Path]:
         """Return the whole copies, oldest first."""
         return sorted(
-            (each for each in self._kept.glob("*.feed") if re.match(r"\d+-", each.name)), key=_imported
+            (path for path in self._kept.glob("*.feed") if re.match(r"\d+-", path.name)),
+            key=_parse_import_timestamp,
         )
 
-    def known_at(self, at: datetime) -> Path:
+    def find_copy_as_of(self, at: datetime) -> Path:
         """Return the newest copy that was imported up to a time. Raises FeedError without one."""
-        if earlier := [each for each in self.copies() if _imported(each) <= moment_of(at)]:
+        if earlier := [
+            path for path in self.copies() if _parse_import_timestamp(path) <= to_timestamp_us(at)
+        ]:
             return earlier[-1]
         raise FeedError(f"This node had no feed at {at:%Y-%m-%d %H:%M}. Ask with the knowledge of today.")
 

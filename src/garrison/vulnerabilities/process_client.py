@@ -46,7 +46,9 @@ class FindingClient:
     def context(self, feed: PublishedFeed) -> FindingContext:
         """Return the facts that the process cannot read from files."""
         deps = self._deps
-        groups: dict[str, set[int]] = {each.group: set() for each in deps.folder.decisions() if each.group}
+        groups: dict[str, set[int]] = {
+            decision.group: set() for decision in deps.folder.decisions() if decision.group
+        }
         for agent in deps.registry.agents() if groups else ():
             for name in groups.keys() & agent.groups:
                 groups[name].add(agent_number(agent.id))

@@ -13,7 +13,7 @@ from garrison.core.rpc import TABLE, A, answer_type
 from garrison.core.tasks import Stop, every, first_of, pause
 from garrison.vulnerabilities import reports, rpc
 from garrison.vulnerabilities.commands import VulnerabilityCommands
-from garrison.vulnerabilities.decisions import breadth_problem
+from garrison.vulnerabilities.decisions import describe_broad_decisions
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.feed_policy import source_statuses
 from garrison.vulnerabilities.feeds.model import FeedError
@@ -58,14 +58,14 @@ class VulnerabilityService:
         """Keep a copy of each feed and raise alerts, until `stop`."""
         expiry = every(self._deps.clock, UPLOAD_IDLE_S, self._expire_uploads, stop, name="feed uploads")
         try:
-            (await first_of(expiry, self._follow(stop))).result()
+            (await first_of(expiry, self._follow_feed_and_alert(stop))).result()
         finally:
             await self._client.process.end()
 
     async def _expire_uploads(self) -> None:
         await asyncio.to_thread(self._deps.folder.expire_uploads, self._deps.clock.now())
 
-    async def _follow(self, stop: Stop) -> None:
+    async def _follow_feed_and_alert(self, stop: Stop) -> None:
         wait_s, fault = 0.0, "vulnerabilities raise no alerts"
         while await pause(self._deps.clock, wait_s, stop):
             self._changed.clear()
@@ -75,7 +75,7 @@ class VulnerabilityService:
             except ClusterUnavailable:  # the status has this problem already
                 wait_s = POLL_S
             except GarrisonError as error:
-                self._note(fault, error)
+                self._record_error(fault, error)
                 wait_s = 0.0
                 await first_of(pause(self._deps.clock, RETRY_S, stop), self._changed.wait())
             else:
@@ -92,25 +92,27 @@ class VulnerabilityService:
             try:
                 (await first_of(stop.wait(), fetch_feed(self._deps))).result()
             except GarrisonError as error:
-                self._note(fault, error)
+                self._record_error(fault, error)
                 wait_s, retry_s = retry_s, min(2 * retry_s, self._deps.config.interval_s / 4)
             else:
                 self._faults.pop(fault, None)
                 wait_s, retry_s = self._deps.config.interval_s, RETRY_S
 
-    def _note(self, fault: str, error: GarrisonError) -> None:
+    def _record_error(self, fault: str, error: GarrisonError) -> None:
         text = f"{fault}: {printable(str(error), 300)}"
         if self._faults.get(fault) != text:
             log.warning("%s", text)
         self._faults[fault] = text
 
-    def _sources(self) -> tuple[reports.FeedSourceStatus, ...]:
+    def _source_statuses(self) -> tuple[reports.FeedSourceStatus, ...]:
         feed, deps = self._client.feed, self._deps
         return source_statuses(feed.summary, deps.clock.now(), deps.config.max_age_s) if feed else ()
 
     def problems(self) -> list[str]:
         """Return texts for the node's status. Only the master reports sources and decisions, which all nodes share."""
-        old = ", ".join(f"{each.name} ({each.date})" for each in self._sources() if each.is_old)
+        old = ", ".join(
+            f"{source.name} ({source.date})" for source in self._source_statuses() if source.is_old
+        )
         alarm = (
             f"the vulnerability feed has old data of {old}: build and import a new one with garrison feeds"
         )
@@ -119,7 +121,7 @@ class VulnerabilityService:
 
     def _decision_problem(self) -> str:
         try:
-            return breadth_problem(self._deps.folder.decisions(), self._deps.clock.now())
+            return describe_broad_decisions(self._deps.folder.decisions(), self._deps.clock.now())
         except StoreError as error:
             return f"the decisions about findings cannot be read: {printable(str(error), 300)}"
 
@@ -143,40 +145,42 @@ class VulnerabilityService:
         return await self.ask(rpc.ListFindingRevisions())
 
     @handler
-    async def _feed(self, request: rpc.ShowFeed) -> reports.FeedStatus:
+    async def _get_feed_status(self, request: rpc.ShowFeed) -> reports.FeedStatus:
         faults = tuple(self._faults.values())
         if feed := await self._client.refresh():
-            return reports.FeedStatus(feed.summary.built, feed.imported, feed.signer, self._sources(), faults)
+            return reports.FeedStatus(
+                feed.summary.built, feed.imported, feed.signer, self._source_statuses(), faults
+            )
         return reports.FeedStatus(problems=faults)
 
     @handler
-    async def _cves(self, request: rpc.ListCves) -> ReportPage[reports.FleetCve]:
+    async def _list_cves(self, request: rpc.ListCves) -> ReportPage[reports.FleetCve]:
         return await self.ask(request)
 
     @handler
-    async def _findings(self, request: rpc.ListFindings) -> ReportPage[reports.HostFinding]:
+    async def _list_findings(self, request: rpc.ListFindings) -> ReportPage[reports.HostFinding]:
         return await self.ask(request)
 
     @handler
-    async def _hosts(self, request: rpc.ListExposedHosts) -> ReportPage[reports.HostExposure]:
+    async def _list_hosts(self, request: rpc.ListExposedHosts) -> ReportPage[reports.HostExposure]:
         return await self.ask(request)
 
     @handler
-    async def _updates(self, request: rpc.ListPackageUpdates) -> ReportPage[reports.PackageUpdate]:
+    async def _list_updates(self, request: rpc.ListPackageUpdates) -> ReportPage[reports.PackageUpdate]:
         return await self.ask(request)
 
     @handler
-    async def _summary(self, request: rpc.ShowExposure) -> reports.FleetExposure:
+    async def _get_summary(self, request: rpc.ShowExposure) -> reports.FleetExposure:
         return await self.ask(request)
 
     @handler
-    async def _trend(self, request: rpc.ShowFindingTrend) -> reports.FindingTrend:
+    async def _get_trend(self, request: rpc.ShowFindingTrend) -> reports.FindingTrend:
         return await self.ask(request)
 
     @handler
-    async def _explain(self, request: rpc.ExplainCve) -> reports.CveExplanation:
+    async def _explain_cve(self, request: rpc.ExplainCve) -> reports.CveExplanation:
         return await self.ask(request)
 
     @handler
-    async def _revisions(self, request: rpc.ListFindingRevisions) -> dict[str, str]:
+    async def _get_revisions(self, request: rpc.ListFindingRevisions) -> dict[str, str]:
         return await self.ask(request)

@@ -79,38 +79,38 @@ class BoundedProtocol(H11Protocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._is_connected = True
-        self._expect_head()
+        self._start_header_timer()
 
     def handshake_ended(self) -> None:
         """Release the address when the handshake failed, because `connection_lost` is then never called."""
         if not self._is_connected:
-            self._release()
+            self._release_connection_slot()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._head_received()
-        self._release()
+        self._cancel_header_timer()
+        self._release_connection_slot()
         super().connection_lost(exc)
 
-    def _release(self) -> None:
+    def _release_connection_slot(self) -> None:
         if self._address is not None:
             self._limit.release(self._address)
             self._address = None
 
     def data_received(self, data: bytes) -> None:
         if self._is_between_requests():
-            self._expect_head()
+            self._start_header_timer()
         super().data_received(data)
         if not self._is_between_requests():
-            self._head_received()
+            self._cancel_header_timer()
 
     def _is_between_requests(self) -> bool:
         return self.cycle is None or self.cycle.response_complete
 
-    def _expect_head(self) -> None:
+    def _start_header_timer(self) -> None:
         if self._head_timer is None:
             self._head_timer = self.loop.call_later(HEAD_WITHIN_S, self._abort)
 
-    def _head_received(self) -> None:
+    def _cancel_header_timer(self) -> None:
         if self._head_timer is not None:
             self._head_timer.cancel()
             self._head_timer = None
@@ -137,7 +137,7 @@ class BoundedProtocol(H11Protocol):
 
     def timeout_keep_alive_handler(self) -> None:
         super().timeout_keep_alive_handler()
-        self._head_received()
+        self._cancel_header_timer()
         self._head_timer = self.loop.call_later(LINGER_S, self._abort)
 
 
@@ -219,13 +219,13 @@ class HttpPort:
             protocol.handshake_ended()
 
     async def _listen(self, stop: Stop) -> list[socket.socket]:
-        found = list[socket.socket]()
+        sockets = list[socket.socket]()
         for host in self._hosts:
             while not stop.is_set():
                 try:
-                    found += await self._open(host)
+                    sockets += await self._open_sockets(host)
                 except OSError as error:
-                    if host == "::" and found:
+                    if host == "::" and sockets:
                         log.info(
                             "%s does not listen on ::, this host has no IPv6 or the port is taken: %s",
                             self._what,
@@ -235,27 +235,27 @@ class HttpPort:
                     log.error("%s cannot listen on %s port %s: %s", self._what, host, self._port, error)
                     await pause(self._clock, RETRY_S, stop)
                     continue
-                self.ports.append(found[-1].getsockname()[1])
+                self.ports.append(sockets[-1].getsockname()[1])
                 break
-        if found:
+        if sockets:
             self.listening.set()
             log.info("%s listens on port %s of %s", self._what, self.ports[0], ", ".join(self._hosts))
-        return found
+        return sockets
 
-    async def _open(self, host: str) -> list[socket.socket]:
+    async def _open_sockets(self, host: str) -> list[socket.socket]:
         """Open a listening socket for each address of `host`."""
         loop = asyncio.get_running_loop()
         infos = await loop.getaddrinfo(host, self._port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
-        found = list[socket.socket]()
+        sockets = list[socket.socket]()
         try:
             for family, address in dict.fromkeys((info[0], info[4]) for info in infos):
-                found.append(socket.create_server(address, family=family, backlog=BACKLOG))
-                found[-1].setblocking(False)
+                sockets.append(socket.create_server(address, family=family, backlog=BACKLOG))
+                sockets[-1].setblocking(False)
         except OSError:
-            for sock in found:
+            for sock in sockets:
                 sock.close()
             raise
-        return found
+        return sockets
 
     async def _close_connections(self) -> None:
         for protocol in list(self._state.connections):

@@ -30,34 +30,34 @@ class PeerLeft(BodyUnread):
     """The peer closed the connection."""
 
 
-def headers_of(scope: Scope) -> dict[str, str]:
+def parse_headers(scope: Scope) -> dict[str, str]:
     """Header -> value, names in lower case. The last one counts when a name is repeated."""
     return {name.decode("latin-1").lower(): value.decode("latin-1") for name, value in scope["headers"]}
 
 
-def networks(words: Sequence[str]) -> tuple[Network, ...]:
+def parse_networks(words: Sequence[str]) -> tuple[Network, ...]:
     """Parse configured networks, whose format was already checked."""
-    return tuple(ipaddress.ip_network(each, strict=False) for each in words)
+    return tuple(ipaddress.ip_network(network, strict=False) for network in words)
 
 
-def address_of(scope: Scope, headers: Mapping[str, str], proxies: Sequence[Network]) -> str:
+def client_address(scope: Scope, headers: Mapping[str, str], proxies: Sequence[Network]) -> str:
     """The client's address: the TCP peer, or the last `X-Forwarded-For` address that is not a trusted proxy."""
     client = scope.get("client")
     address = str(client[0]) if client else ""
-    if not _is_in(address, proxies):
+    if not _is_trusted_proxy(address, proxies):
         return address
-    for each in reversed(headers.get("x-forwarded-for", "").split(",")):
-        found = each.strip()
+    for hop in reversed(headers.get("x-forwarded-for", "").split(",")):
+        forwarded_address = hop.strip()
         try:
-            ipaddress.ip_address(found)
+            ipaddress.ip_address(forwarded_address)
         except ValueError:
             return address
-        if not _is_in(found, proxies):
-            return found
+        if not _is_trusted_proxy(forwarded_address, proxies):
+            return forwarded_address
     return address
 
 
-def _is_in(address: str, proxies: Sequence[Network]) -> bool:
+def _is_trusted_proxy(address: str, proxies: Sequence[Network]) -> bool:
     if not proxies:
         return False
     try:
@@ -67,20 +67,20 @@ def _is_in(address: str, proxies: Sequence[Network]) -> bool:
     return any(parsed in network for network in proxies)
 
 
-async def body_of(request: Request, headers: Mapping[str, str], maximum: int) -> bytes:
+async def read_body(request: Request, headers: Mapping[str, str], maximum: int) -> bytes:
     """The whole body. `TooLong` as soon as it exceeds `maximum` bytes; `TooSlow`; `PeerLeft`."""
     declared = headers.get("content-length", "0")
     if declared.isdigit() and int(declared) > maximum:
         raise TooLong
-    found = bytearray()
+    body = bytearray()
     try:
         async with asyncio.timeout(BODY_WITHIN_S):
             async for chunk in request.stream():
-                found += chunk
-                if len(found) > maximum:
+                body += chunk
+                if len(body) > maximum:
                     raise TooLong
     except TimeoutError as error:
         raise TooSlow from error
     except ClientDisconnect as error:
         raise PeerLeft from error
-    return bytes(found)
+    return bytes(body)

@@ -28,7 +28,9 @@ SAFE_HEADERS = (
 Headers = Iterable[tuple[str, str]]
 
 
-def response_of(status: int, body: bytes | AsyncIterator[bytes], at: datetime, headers: Headers) -> Response:
+def make_response(
+    status: int, body: bytes | AsyncIterator[bytes], at: datetime, headers: Headers
+) -> Response:
     """The response, with `SAFE_HEADERS` first. A later header replaces one of the same name, except cookies."""
     response = (
         Response(body, status, media_type=None)
@@ -44,7 +46,7 @@ def response_of(status: int, body: bytes | AsyncIterator[bytes], at: datetime, h
     return response
 
 
-async def send_within(response: Response, scope: Scope, receive: Receive, send: Send) -> None:
+async def send_with_timeout(response: Response, scope: Scope, receive: Receive, send: Send) -> None:
     """Send the response; drop a peer that does not read it in time."""
 
     async def bounded(message: Message) -> None:

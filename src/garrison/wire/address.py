@@ -61,13 +61,13 @@ def is_single_ipv4(ip: str) -> bool:
     return is_single(ip) and ":" not in ip
 
 
-def covers(registered: str, source: str) -> bool:
+def allows_source(registered: str, source: str) -> bool:
     """True when an agent with the address `registered` may connect from `source`, which is in normal form."""
     if registered == ANY:
         return True
     if "/" not in registered:
         return normalize_source(registered) == source
-    network = _network(registered)
+    network = _parse_network(registered)
     if network is None:
         return False
     try:
@@ -78,7 +78,7 @@ def covers(registered: str, source: str) -> bool:
 
 
 @lru_cache(maxsize=4096)
-def _network(registered: str) -> _Network | None:
+def _parse_network(registered: str) -> _Network | None:
     try:
         return ipaddress.ip_network(registered, strict=False)
     except ValueError:

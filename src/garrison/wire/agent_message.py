@@ -110,7 +110,7 @@ PING: Final = b"#ping"
 PONG: Final = b"#pong"
 
 
-def classify(envelope: bytes) -> ClearPing | ById | ByAddress:
+def classify_envelope(envelope: bytes) -> ClearPing | ById | ByAddress:
     """The kind of an envelope, from its first bytes. Raises `OpenFailure` 1403 for an id without an end."""
     if envelope[:1] == b"!":
         end = envelope.find(b"!", 1, _MAX_ID_DIGITS + 2)
@@ -172,7 +172,7 @@ class ChannelKey:
         return plain[_AES_BLOCK:]
 
 
-def derive(entry: KeyEntry) -> ChannelKey:
+def derive_channel_key(entry: KeyEntry) -> ChannelKey:
     """The cipher keys of a key line (section 3.2)."""
     half = _md5(_md5(entry.name.encode()) + _md5(entry.id.encode()))
     digest = _md5(entry.key.encode())
@@ -246,7 +246,7 @@ def encode_block(message: bytes, counters: Counters, random: int) -> bytes:
     return _md5(body) + body
 
 
-def _stored(block: bytes) -> bytes:
+def _encode_uncompressed_zlib(block: bytes) -> bytes:
     """A zlib stream with `block` uncompressed (RFC 1950, RFC 1951 section 3.2.4)."""
     size = len(block)
     return b"".join(
@@ -260,7 +260,7 @@ def _stored(block: bytes) -> bytes:
     )
 
 
-def seal(
+def seal_envelope(
     message: bytes,
     key: ChannelKey,
     method: CipherMethod,
@@ -275,7 +275,9 @@ def seal(
     if not 1 <= len(message) <= MAX_MESSAGE_BYTES + number_bytes:
         raise PeerError("message is empty or too long")
     block = encode_block(message, counters, random)
-    compressed = _stored(block) if len(block) <= SHORT_BLOCK_BYTES else zlib.compress(block, level)
+    compressed = (
+        _encode_uncompressed_zlib(block) if len(block) <= SHORT_BLOCK_BYTES else zlib.compress(block, level)
+    )
     padded = b"!" * (8 - len(compressed) % 8) + compressed
     if len(padded) > MAX_COMPRESSED_BYTES:
         raise PeerError("message is too long")

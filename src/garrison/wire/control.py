@@ -164,7 +164,7 @@ def decode_from_agent(message: bytes) -> FromAgent:
     """The control message of an agent; `UnknownControl` for an unknown one."""
     body = message.removeprefix(PREFIX)
     if body.startswith(_STARTUP):
-        return _startup(body[len(_STARTUP) :])
+        return _decode_startup(body[len(_STARTUP) :])
     if message == SHUTDOWN:
         return Shutdown()
     if match := _ANSWER.fullmatch(body):
@@ -173,7 +173,7 @@ def decode_from_agent(message: bytes) -> FromAgent:
     return UnknownControl(body) if keepalive is None else keepalive
 
 
-def _startup(text: bytes) -> Startup:
+def _decode_startup(text: bytes) -> Startup:
     if not text.strip():
         return Startup()
     try:
@@ -198,7 +198,7 @@ def decode_from_manager(message: bytes) -> FromManager:
     if message == ACK:
         return Ack()
     if body.startswith(b"err "):
-        return ManagerRefusal(_err_text(body[4:]))
+        return ManagerRefusal(_decode_error_text(body[4:]))
     if body.startswith(b"execd "):
         return Execd(body[6:])
     if body.startswith(b"force_reconnect"):
@@ -214,18 +214,18 @@ def decode_from_manager(message: bytes) -> FromManager:
     if match := _FILE_BEGIN.fullmatch(body):
         return FileBegin(match[1].decode("latin-1"), match[2].decode("utf-8", "replace"))
     if match := _REQUEST.fullmatch(body):
-        return _request(match)
+        return _decode_request(match)
     return UnknownControl(body)
 
 
-def _request(match: re.Match[bytes]) -> AgentRequest | RequestAck:
+def _decode_request(match: re.Match[bytes]) -> AgentRequest | RequestAck:
     counter, target, payload = match.groups()
     if target == b"ack" and payload is None:
         return RequestAck(counter.decode("latin-1"))
     return AgentRequest(counter.decode("latin-1"), target.decode("latin-1"), payload)
 
 
-def _err_text(body: bytes) -> str:
+def _decode_error_text(body: bytes) -> str:
     try:
         fields = json.loads(body)
     except (ValueError, RecursionError):

@@ -61,7 +61,7 @@ def decode_request(
     `password` is the manager's password, None when it requires none.
     """
     text = line.decode("utf-8", "replace").split("\n", 1)[0]
-    text = _after_password(text, password)
+    text = _verify_and_strip_password(text, password)
     if not text.startswith(_ASK):
         raise EnrollRefusal("Invalid request for new agent")
     name, closed, rest = text[len(_ASK) :].partition("'")
@@ -69,20 +69,20 @@ def decode_request(
         raise EnrollRefusal("Invalid request for new agent")
     if not is_valid_name(name):
         raise EnrollRefusal(f"Invalid agent name: {name[:_MAX_SHOWN_CHARS]}")
-    version, rest = _take(rest, "V", "Unterminated version field")
+    version, rest = _split_field(rest, "V", "Unterminated version field")
     if version is not None and not allow_higher_versions and compare_versions(version, our_version) > 0:
         raise EnrollRefusal(HIGHER_VERSION)
-    group_list, rest = _take(rest, "G", "Unterminated group field")
+    group_list, rest = _split_field(rest, "G", "Unterminated group field")
     groups = check_groups(group_list) if group_list is not None else ()
-    ip_text, rest = _take(rest, "IP", "Unterminated IP field")
-    ip = _checked_ip(ip_text)
-    key_hash, rest = _take(rest, "K", "Unterminated key field")
+    ip_text, rest = _split_field(rest, "IP", "Unterminated IP field")
+    ip = _validate_ip(ip_text)
+    key_hash, rest = _split_field(rest, "K", "Unterminated key field")
     return EnrollRequest(
         name=name, version=version, groups=groups, ip=ip, key_hash=key_hash, password=password
     )
 
 
-def _after_password(text: str, password: str | None) -> str:
+def _verify_and_strip_password(text: str, password: str | None) -> str:
     if password is None:
         return text
     wanted = f"{_PASSWORD}{password} "
@@ -92,7 +92,7 @@ def _after_password(text: str, password: str | None) -> str:
     return text[len(wanted) :]
 
 
-def _take(rest: str, letter: str, unterminated: str) -> tuple[str | None, str]:
+def _split_field(rest: str, letter: str, unterminated: str) -> tuple[str | None, str]:
     """The value of ` LETTER:'value'` at the start of `rest`, and the text behind it; None when the field is missing."""
     start = f" {letter}:'"
     if not rest.startswith(start):
@@ -103,7 +103,7 @@ def _take(rest: str, letter: str, unterminated: str) -> tuple[str | None, str]:
     return value, after
 
 
-def _checked_ip(ip: str | None) -> str | None:
+def _validate_ip(ip: str | None) -> str | None:
     if ip is None:
         return None
     if ip.startswith(SOURCE):

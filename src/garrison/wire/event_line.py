@@ -70,7 +70,7 @@ def internal_location(agent_id: str, name: str, ip: str, location: bytes) -> byt
     return f"[{agent_id}] ({name}) {ip}->".encode() + location
 
 
-def agent_in(location: bytes) -> str:
+def extract_agent_id(location: bytes) -> str:
     """The agent's id in an internal location; empty for other senders."""
     identity = location[: location.find(b"] (")][1:]
     return identity.decode() if location[:1] == b"[" and identity.isdigit() else ""

@@ -75,7 +75,7 @@ def decode_keepalive(text: str) -> Keepalive | None:
             else:
                 labels.append(line)
         elif " - " in line and "uname" not in fields:
-            fields |= _uname_line(line)
+            fields |= _parse_uname_line(line)
         elif match := _MERGED.match(line):
             fields["merged_sum"] = match[1]
     for name in _ALIKE & fields.keys():
@@ -84,18 +84,18 @@ def decode_keepalive(text: str) -> Keepalive | None:
     return Keepalive(**fields, labels="\n".join(labels) or None)
 
 
-def _uname_line(line: str) -> dict[str, str | None]:
+def _parse_uname_line(line: str) -> dict[str, str | None]:
     uname, _, rest = line.partition(" - ")
     version, _, config_sum = rest.partition(" / ")
     fields: dict[str, str | None] = {"uname": uname, "version": version, "config_sum": config_sum or None}
     if match := _WINDOWS.match(uname):
-        return fields | _windows(match)
+        return fields | _parse_windows_uname(match)
     if match := _BRACKET.match(uname):
-        return fields | _unix(match)
-    return fields | {"os_uname": uname, "os_arch": _architecture(uname)}
+        return fields | _parse_unix_uname(match)
+    return fields | {"os_uname": uname, "os_arch": _find_architecture(uname)}
 
 
-def _windows(match: re.Match[str]) -> dict[str, str | None]:
+def _parse_windows_uname(match: re.Match[str]) -> dict[str, str | None]:
     numbers = _WINDOWS_NUMBERS.match(match["version"])
     return {
         "os_name": match["name"],
@@ -105,11 +105,11 @@ def _windows(match: re.Match[str]) -> dict[str, str | None]:
         "os_build": numbers["build"] if numbers else None,
         "os_platform": "windows",
         "os_uname": match["name"],
-        "os_arch": _architecture(match["rest"]),
+        "os_arch": _find_architecture(match["rest"]),
     }
 
 
-def _unix(match: re.Match[str]) -> dict[str, str | None]:
+def _parse_unix_uname(match: re.Match[str]) -> dict[str, str | None]:
     version: str = match["version"]
     codename: str | None = None
     if named := _CODENAME.match(version):
@@ -123,11 +123,11 @@ def _unix(match: re.Match[str]) -> dict[str, str | None]:
         "os_major": numbers["major"] if numbers else None,
         "os_minor": numbers["minor"] if numbers else None,
         "os_uname": match["uname"],
-        "os_arch": _architecture(match["uname"]),
+        "os_arch": _find_architecture(match["uname"]),
     }
 
 
-def _architecture(text: str) -> str | None:
+def _find_architecture(text: str) -> str | None:
     return next((name for name in _ARCHITECTURES if name in text), None)
 
 
@@ -139,10 +139,10 @@ def encode_keepalive(
     if config_sum:
         first += f" / {config_sum}"
     own = f'#"_agent_ip":{agent_ip}\n' if agent_ip else "\n"
-    return f"{first}\n{_fitting(labels)}{merged_sum or 'x'} merged.mg\n{own}"
+    return f"{first}\n{_join_labels_within_limit(labels)}{merged_sum or 'x'} merged.mg\n{own}"
 
 
-def _fitting(labels: Sequence[str]) -> str:
+def _join_labels_within_limit(labels: Sequence[str]) -> str:
     text = ""
     for label in labels:
         if len(text.encode()) + len(label.encode()) + 1 > MAX_LABEL_BYTES - 100:

@@ -67,12 +67,12 @@ def decode_bundle(data: bytes) -> list[tuple[str, bytes]]:
         size = int(header[1])
         if size > len(data) - place:
             raise PeerError("bundle is cut off")
-        files.append((_checked_path(header[2]), data[place : place + size]))
+        files.append((_validate_path(header[2]), data[place : place + size]))
         place += size
     return files
 
 
-def _checked_path(raw: bytes) -> str:
+def _validate_path(raw: bytes) -> str:
     try:
         path = raw.decode()
     except UnicodeDecodeError as error:

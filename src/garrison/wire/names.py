@@ -48,22 +48,22 @@ def check_group_syntax(groups: str) -> tuple[str, ...]:
     This checks only the syntax of the list; `check_groups` also checks each name.
     """
     if not groups:
-        raise _bad_groups("Empty Group")
+        raise _invalid_group_error("Empty Group")
     shown = groups.encode()[:MAX_GROUP_BYTES].decode("utf-8", "ignore")
     if len(groups.encode()) > MAX_LIST_BYTES:
-        raise _bad_groups(f"{shown}... multigroup is too large")
+        raise _invalid_group_error(f"{shown}... multigroup is too large")
     names = groups.split(",")
     if " " in groups and len(names) > 1:
-        raise _bad_groups(f"{shown}... white spaces are not allowed")
+        raise _invalid_group_error(f"{shown}... white spaces are not allowed")
     if ",," in groups:
-        raise _bad_groups(f"{shown}... consecutive ',' are not allowed")
+        raise _invalid_group_error(f"{shown}... consecutive ',' are not allowed")
     if not _GROUP_LIST.fullmatch(groups) or not groups.strip(","):
-        raise _bad_groups(f"{shown}... {_PROHIBITED}")
+        raise _invalid_group_error(f"{shown}... {_PROHIBITED}")
     if groups.startswith(",") or groups.endswith(","):
-        raise _bad_groups(f"{shown}... cannot start or end with ','")
+        raise _invalid_group_error(f"{shown}... cannot start or end with ','")
     for name in names:
         if len(name.encode()) > MAX_GROUP_BYTES:
-            raise _bad_groups(
+            raise _invalid_group_error(
                 f"{name.encode()[:MAX_GROUP_BYTES].decode('utf-8', 'ignore')}... group is too large"
             )
     return tuple(dict.fromkeys(names))
@@ -74,11 +74,11 @@ def check_groups(groups: str) -> tuple[str, ...]:
     names = check_group_syntax(groups)
     for name in names:
         if not _GROUP.fullmatch(name) or name in (".", ".."):
-            raise _bad_groups(name)
+            raise _invalid_group_error(name)
     return names
 
 
-def _bad_groups(text: str) -> EnrollRefusal:
+def _invalid_group_error(text: str) -> EnrollRefusal:
     return EnrollRefusal(f"Invalid group name: {text}")
 
 
@@ -88,11 +88,11 @@ def compare_versions(first: str, second: str, *, with_patch: bool = False) -> in
     Major and minor count, and the patch only `with_patch`. Only the first 9 characters count, without the part before a
     `v`. Text without a number counts as version 0.
     """
-    mine, other = _numbers(first, with_patch), _numbers(second, with_patch)
+    mine, other = _parse_version_numbers(first, with_patch), _parse_version_numbers(second, with_patch)
     return (mine > other) - (mine < other)
 
 
-def _numbers(version: str, with_patch: bool) -> tuple[int, ...]:
+def _parse_version_numbers(version: str, with_patch: bool) -> tuple[int, ...]:
     text = version[:9].rpartition("v")[2]
     numbers = [int(match.group()) if (match := re.match(r"\d+", part)) else 0 for part in text.split(".")]
     numbers = ([*numbers, 0, 0, 0])[:3]

@@ -31,35 +31,35 @@ def is_probe(envelope: bytes) -> bool:
 
 def encode_probe(cluster_key: str, nonce: bytes) -> bytes:
     """The probe. `nonce` has `NONCE_BYTES` random bytes."""
-    return _PROBE + nonce + _cipher(cluster_key).encrypt(nonce, b"", _PROBE)
+    return _PROBE + nonce + _derive_cipher(cluster_key).encrypt(nonce, b"", _PROBE)
 
 
 def encode_answer(probe: bytes, cluster_key: str, node_name: str, nonce: bytes) -> bytes:
     """The answer with the node's name; a plain `#pong` when the probe has another key, or `cluster_key` is empty."""
-    if not cluster_key or _open(cluster_key, probe.removeprefix(_PROBE), _PROBE) is None:
+    if not cluster_key or _decrypt(cluster_key, probe.removeprefix(_PROBE), _PROBE) is None:
         return PONG
-    return _ANSWER + nonce + _cipher(cluster_key).encrypt(nonce, node_name.encode(), probe)
+    return _ANSWER + nonce + _derive_cipher(cluster_key).encrypt(nonce, node_name.encode(), probe)
 
 
 def decode_answer(answer: bytes, probe: bytes, cluster_key: str) -> str | None:
     """The node's name; None for a plain `#pong`. `PeerError` for anything else."""
     if answer == PONG:
         return None
-    name = _open(cluster_key, answer.removeprefix(_ANSWER), probe)
+    name = _decrypt(cluster_key, answer.removeprefix(_ANSWER), probe)
     if name is None:
         raise PeerError("the answer is not that of an agents' port")
     return name.decode(errors="replace")
 
 
-def _cipher(cluster_key: str) -> ChaCha20Poly1305:
+def _derive_cipher(cluster_key: str) -> ChaCha20Poly1305:
     derivation = HKDF(algorithm=hashes.SHA256(), length=32, salt=b"garrison node probe 1", info=b"")
     return ChaCha20Poly1305(derivation.derive(cluster_key.encode()))
 
 
-def _open(cluster_key: str, sealed: bytes, covered: bytes) -> bytes | None:
+def _decrypt(cluster_key: str, sealed: bytes, covered: bytes) -> bytes | None:
     if len(sealed) < NONCE_BYTES + _TAG_BYTES:
         return None
     try:
-        return _cipher(cluster_key).decrypt(sealed[:NONCE_BYTES], sealed[NONCE_BYTES:], covered)
+        return _derive_cipher(cluster_key).decrypt(sealed[:NONCE_BYTES], sealed[NONCE_BYTES:], covered)
     except InvalidTag:
         return None

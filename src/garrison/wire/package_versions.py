@@ -23,13 +23,13 @@ class UnorderedVersion(GarrisonError):
         super().__init__(f"{text[:80]!r} is not a version that {tool} can order")
 
 
-def _parsed(form: re.Pattern[bytes], text: str, tool: str) -> tuple[bytes, ...]:
-    if len(text) > MAX_VERSION_CHARACTERS or not (found := form.fullmatch(text.encode("ascii", "replace"))):
+def _split_version(form: re.Pattern[bytes], text: str, tool: str) -> tuple[bytes, ...]:
+    if len(text) > MAX_VERSION_CHARACTERS or not (match := form.fullmatch(text.encode("ascii", "replace"))):
         raise UnorderedVersion(text, tool)
-    return found.groups(b"")
+    return match.groups(b"")
 
 
-def _number(digits: bytes) -> bytes:
+def _number_sort_key(digits: bytes) -> bytes:
     digits = digits.lstrip(b"0")
     return len(digits).to_bytes() + digits
 
@@ -41,17 +41,17 @@ _DPKG_SIGNS = bytes.maketrans(b"~+-.:", b"\x01\xf0\xf1\xf2\xf3")
 _END = b"\x02"
 
 
-def _dpkg_part(part: bytes) -> bytes:
+def _dpkg_part_key(part: bytes) -> bytes:
     pairs = _DPKG_PAIR.findall(part.translate(_DPKG_SIGNS) or b"0")
-    return b"".join([text + _END + _number(digits) for text, digits in pairs]) + _END
+    return b"".join([text + _END + _number_sort_key(digits) for text, digits in pairs]) + _END
 
 
 def dpkg_key(text: str) -> bytes:
     """Return the key of `[epoch:]upstream[-revision]`. Raises UnorderedVersion."""
-    epoch, upstream, revision = _parsed(_DPKG, text, "dpkg")
+    epoch, upstream, revision = _split_version(_DPKG, text, "dpkg")
     if b"-" in upstream and not revision:
         raise UnorderedVersion(text, "dpkg")
-    return _number(epoch) + _dpkg_part(upstream) + _dpkg_part(revision)
+    return _number_sort_key(epoch) + _dpkg_part_key(upstream) + _dpkg_part_key(revision)
 
 
 _RPM = re.compile(rb"(?:(\d+):)?([\w.+~^]+)(?:-([\w.+~^]+))?")
@@ -59,19 +59,21 @@ _RPM_SEGMENT = re.compile(rb"\d+|[A-Za-z]+|[~^]")
 _RPM_SIGNS = {b"~": b"\x01", b"^": b"\x03"}
 
 
-def _rpm_part(part: bytes) -> bytes:
+def _rpm_part_key(part: bytes) -> bytes:
     """The order is: tilde, end, caret, letters, number. Other signs only separate segments."""
     segments = [
-        b"\x05" + _number(each) if each.isdigit() else _RPM_SIGNS.get(each) or b"\x04" + each
-        for each in _RPM_SEGMENT.findall(part)
+        b"\x05" + _number_sort_key(segment)
+        if segment.isdigit()
+        else _RPM_SIGNS.get(segment) or b"\x04" + segment
+        for segment in _RPM_SEGMENT.findall(part)
     ]
     return b"".join(segments) + _END
 
 
 def rpm_key(text: str) -> bytes:
     """Return the key of `[epoch:]version[-release]`. No release sorts first. Raises UnorderedVersion."""
-    epoch, version, release = _parsed(_RPM, text, "rpm")
-    return _number(epoch) + _rpm_part(version) + (_rpm_part(release) if release else b"")
+    epoch, version, release = _split_version(_RPM, text, "rpm")
+    return _number_sort_key(epoch) + _rpm_part_key(version) + (_rpm_part_key(release) if release else b"")
 
 
 _APK = re.compile(
@@ -84,18 +86,20 @@ _APK_RANK = {word: rank.to_bytes() for rank, word in enumerate(_APK_ORDER.split(
 
 def apk_key(text: str) -> bytes:
     """Return the key of `1.2.3[a][_suffix4]...[~hash][-r5]`, as apk 3 orders it. Raises UnorderedVersion."""
-    first, further, letter, suffixes, commit, revision = _parsed(_APK, text, "apk")
-    rank, key = _APK_RANK, _number(first)
+    first, further, letter, suffixes, commit, revision = _split_version(_APK, text, "apk")
+    rank, key = _APK_RANK, _number_sort_key(first)
     for digits in further.split(b".")[1:]:  # a number with a leading zero compares as text
-        key += rank[b"ZEROS"] + digits if digits.startswith(b"0") else rank[b"NUMBER"] + _number(digits)
+        key += (
+            rank[b"ZEROS"] + digits if digits.startswith(b"0") else rank[b"NUMBER"] + _number_sort_key(digits)
+        )
     if letter:
         key += rank[b"LETTER"] + letter
     for suffix, count in _APK_SUFFIX.findall(suffixes):
-        key += rank[suffix] + (rank[b"COUNT"] + _number(count) if count else b"")
+        key += rank[suffix] + (rank[b"COUNT"] + _number_sort_key(count) if count else b"")
     if commit:
         key += rank[b"HASH"] + commit
     if revision:
-        key += rank[b"REVISION"] + _number(revision)
+        key += rank[b"REVISION"] + _number_sort_key(revision)
     return key + rank[b"END"]
 
 

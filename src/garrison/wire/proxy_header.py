@@ -65,11 +65,11 @@ class HeaderReader:
             return None
         header, rest = self._data[:end], self._data[end:]
         try:
-            found = _READER.unpack(header).source
+            client_address = _READER.unpack(header).source
         except _UNREADABLE as error:
             raise PeerError("damaged PROXY protocol header") from error
-        if isinstance(found, tuple):
-            return normalize_source(str(found[0])), rest
+        if isinstance(client_address, tuple):
+            return normalize_source(str(client_address[0])), rest
         return source, rest
 
 

@@ -57,8 +57,8 @@ def encode_number(number: int) -> bytes:
 
 def split_number(message: bytes) -> tuple[bytes, bytes]:
     """The number and the event of a message. A message without a valid number is returned whole, with an empty one."""
-    found = _HEADER.match(message)
-    return (found[1], message[HEADER_BYTES:]) if found else (b"", message)
+    match = _HEADER.match(message)
+    return (match[1], message[HEADER_BYTES:]) if match else (b"", message)
 
 
 def event_id(agent_id: str, number: bytes, event: bytes) -> bytes:

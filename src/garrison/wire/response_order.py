@@ -71,27 +71,27 @@ def encode_old_order(command: str, extra_args: Sequence[str], subject: ResponseS
     """The order as agents before 4.2 read it."""
     words = [
         command.encode(),
-        _value(subject.user),
-        _value(subject.address),
-        _value(subject.alert_id),
+        _sanitize_log_value(subject.user),
+        _sanitize_log_value(subject.address),
+        _sanitize_log_value(subject.alert_id),
         b"%d" % subject.rule_id,
-        _value(subject.location),
-        _value(subject.file),
-        *(_word(each.encode()) for each in extra_args or ("",)),
+        _sanitize_log_value(subject.location),
+        _sanitize_log_value(subject.file),
+        *(_sanitize_argument(argument.encode()) for argument in extra_args or ("",)),
     ]
     return b" ".join(words)
 
 
-def _value(text: bytes) -> bytes:
+def _sanitize_log_value(text: bytes) -> bytes:
     """A word from a log line. A leading `-` is replaced, so that no program reads it as an option."""
-    return _word(b"_" + text[1:] if text.startswith(b"-") else text)
+    return _sanitize_argument(b"_" + text[1:] if text.startswith(b"-") else text)
 
 
-def _word(text: bytes) -> bytes:
+def _sanitize_argument(text: bytes) -> bytes:
     return _UNSAFE.sub(b"_", text) or b"-"
 
 
-def order_for(version: str | None, payload: bytes, old: bytes) -> bytes | None:
+def select_payload_for_version(version: str | None, payload: bytes, old: bytes) -> bytes | None:
     """The form of the order for an agent of this version; None when the version is unknown."""
     if not version:
         return None

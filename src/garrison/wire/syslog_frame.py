@@ -50,7 +50,7 @@ _END_OF = {
 }
 
 
-def message_of(raw: bytes) -> bytes:
+def parse_message(raw: bytes) -> bytes:
     """The log line of one message, without priority and line end; empty when there is none."""
     text = raw[: MAX_MESSAGE_BYTES + MAX_PRIORITY_DIGITS + 2].rstrip(_ENDS)
     priority = _PRIORITY.match(text)
@@ -59,17 +59,17 @@ def message_of(raw: bytes) -> bytes:
     return text[:MAX_MESSAGE_BYTES]
 
 
-def messages_of(datagram: bytes) -> list[bytes]:
+def parse_datagram(datagram: bytes) -> list[bytes]:
     """The log lines of one datagram. Usually it is one with several lines; each line with a priority begins another."""
-    found: list[bytes] = []
+    raw_messages: list[bytes] = []
     counted = _COUNTED.match(datagram)
     while counted:
         end = counted.end() - 1 + int(counted[1])
-        found.append(datagram[counted.end() - 1 : end])
+        raw_messages.append(datagram[counted.end() - 1 : end])
         datagram = datagram[end:]
         counted = _COUNTED.match(datagram)
-    found += _BETWEEN.split(datagram)
-    return [message for message in map(message_of, found) if message]
+    raw_messages += _BETWEEN.split(datagram)
+    return [message for message in map(parse_message, raw_messages) if message]
 
 
 class SyslogStream:
@@ -96,28 +96,28 @@ class SyslogStream:
     def feed(self, data: bytes) -> list[bytes]:
         """The messages that are complete now."""
         self._held += data
-        return self._taken(is_over=False)
+        return self._extract_messages(is_over=False)
 
     def pause(self) -> list[bytes]:
         """The messages that count as complete because the sender was silent for a while."""
-        return self._taken(is_over=True) if self.is_waiting else []
+        return self._extract_messages(is_over=True) if self.is_waiting else []
 
     def end(self) -> list[bytes]:
         """The remaining messages when the connection ends; a last line without its end counts."""
-        found = self._taken(is_over=True)
+        messages = self._extract_messages(is_over=True)
         self._held = b""
-        return found
+        return messages
 
-    def _taken(self, *, is_over: bool) -> list[bytes]:
-        found: list[bytes] = []
+    def _extract_messages(self, *, is_over: bool) -> list[bytes]:
+        raw_messages: list[bytes] = []
         self._at = 0
-        while self._at < len(self._held) and self._next(found, is_over):
+        while self._at < len(self._held) and self._parse_next(raw_messages, is_over):
             pass
         self._held = self._held[self._at :]
         self._searched = max(self._searched - self._at, 0)
-        return [message for message in map(message_of, found) if message]
+        return [message for message in map(parse_message, raw_messages) if message]
 
-    def _next(self, found: list[bytes], is_over: bool) -> bool:
+    def _parse_next(self, found: list[bytes], is_over: bool) -> bool:
         """Takes one step from `_at` on; False when more bytes are needed."""
         if self._skips_bytes:
             gone = min(self._skips_bytes, len(self._held) - self._at)
@@ -129,13 +129,13 @@ class SyslogStream:
             self._at = beginning.end() if beginning else self._at
             counted = _COUNTED.match(self._held, self._at)
             if counted:
-                return self._counted(counted, found, is_over)
+                return self._parse_octet_counted(counted, found, is_over)
             if not is_over and len(self._held) - self._at < 9:
                 if _MAYBE_COUNTED.fullmatch(self._held, self._at):
                     return False
-        return self._delimited(found, is_over)
+        return self._parse_delimited(found, is_over)
 
-    def _counted(self, head: re.Match[bytes], found: list[bytes], is_over: bool) -> bool:
+    def _parse_octet_counted(self, head: re.Match[bytes], found: list[bytes], is_over: bool) -> bool:
         start, size = head.end() - 1, int(head[1])
         taken = min(size, MAX_MESSAGE_BYTES)
         if len(self._held) - start < taken and not is_over:
@@ -148,7 +148,7 @@ class SyslogStream:
             self._skips_bytes = size - MAX_MESSAGE_BYTES
         return True
 
-    def _delimited(self, found: list[bytes], is_over: bool) -> bool:
+    def _parse_delimited(self, found: list[bytes], is_over: bool) -> bool:
         if self._at == len(self._held):
             return False
         last = self._at + MAX_MESSAGE_BYTES
@@ -168,10 +168,10 @@ class SyslogStream:
         self._at = stop if end is None else end.end()
         self._searched = self._at
         if end is not None or is_over:
-            self._note_end(self._held[stop : stop + 1] or self._held[-1:])
+            self._remember_delimiter(self._held[stop : stop + 1] or self._held[-1:])
         return True
 
-    def _note_end(self, delimiter: bytes) -> None:
+    def _remember_delimiter(self, delimiter: bytes) -> None:
         """Expect the next message to end like this one."""
         if delimiter == b"\0":
             self._expected = Framing.NUL

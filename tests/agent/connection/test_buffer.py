@@ -19,7 +19,7 @@ def changes(one: EventBuffer[int], now: float) -> list[str]:
     return told
 
 
-def test_levels_are_told_as_the_reference_tells_them() -> None:
+def test_buffer_levels_are_reported_like_a_stock_agent() -> None:
     one = ring(tolerance_s=2)
     for number in range(9):
         assert one.offer(number, 0.0)
@@ -37,7 +37,7 @@ def test_levels_are_told_as_the_reference_tells_them() -> None:
     assert one.level is BufferLevel.NORMAL
 
 
-def test_between_the_levels_nothing_is_told() -> None:
+def test_nothing_is_reported_between_two_buffer_levels() -> None:
     one = ring()
     for number in range(10):
         one.offer(number, 0.0)
@@ -48,7 +48,7 @@ def test_between_the_levels_nothing_is_told() -> None:
     assert one.level is BufferLevel.WARNING
 
 
-def test_the_lines_for_the_log() -> None:
+def test_level_changes_are_logged() -> None:
     one = ring()
     for number in range(10):
         one.offer(number, 0.0)
@@ -69,14 +69,14 @@ def test_events_leave_evenly_at_the_configured_rate() -> None:
     while now < 2.0:
         while one.take(now) is not None:
             sent += 1
-        now = max(now + 0.001, one.next_turn(now))
+        now = max(now + 0.001, one.next_send_time(now))
     assert 98 <= sent <= 103
 
 
-def test_an_idle_ring_sends_at_once() -> None:
+def test_an_idle_buffer_sends_at_once() -> None:
     one = ring(eps=50)
     one.offer(1, 100.0)
-    assert one.next_turn(100.0) <= 100.0
+    assert one.next_send_time(100.0) <= 100.0
     assert one.take(100.0) == 1
 
 
@@ -98,7 +98,7 @@ def test_unsent_events_go_out_first() -> None:
     assert [one.take(0.0) for _ in range(4)] == [0, 1, 2, 3]
 
 
-def test_a_smaller_ring_keeps_what_waits() -> None:
+def test_a_smaller_buffer_keeps_its_queued_events() -> None:
     one = ring(size=10)
     for number in range(8):
         one.offer(number, 0.0)

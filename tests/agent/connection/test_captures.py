@@ -18,11 +18,11 @@ from typing import Any
 import pytest
 
 from garrison.agent import commands as c
-from garrison.agent.assembly import internal_view
+from garrison.agent.assembly import format_internal_options
 from garrison.agent.bundle import unpack
 from garrison.agent.connection.session import AgentSession, SessionPhase
 from garrison.agent.connection.session_settings import AgentFacts, SessionSettings
-from garrison.agent.requests import AgentState, AgentView, answer
+from garrison.agent.requests import AgentState, AgentView, answer_request
 from garrison.config.model import AgentConfig, ServerConfig
 from garrison.wire import control
 from garrison.wire.client_keys import decode_key_line
@@ -38,7 +38,7 @@ STATE = AgentState(
     msg_buffer=0,
     buffer_enabled=True,
 )
-VIEW = AgentView(config=AgentConfig(), internal=internal_view(AgentConfig().internal), state=STATE)
+VIEW = AgentView(config=AgentConfig(), internal=format_internal_options(AgentConfig().internal), state=STATE)
 
 
 class Replay:
@@ -134,7 +134,7 @@ class Replay:
                 case c.Connect(server=server):
                     self._connect(server, now)
                 case c.AskAgentModule(counter=counter, target=target, payload=payload):
-                    body = answer(target, payload, VIEW).body
+                    body = answer_request(target, payload, VIEW).body
                     self._do(self.session.answered(counter, body, now), now)
                 case c.UnpackBundle(content=content):
                     self._unpack(content)
@@ -191,7 +191,7 @@ SESSIONS = {
 
 
 @pytest.mark.parametrize("name", SESSIONS)
-def test_the_same_messages_in_the_same_order(name: str) -> None:
+def test_our_agent_sends_the_recorded_messages_in_the_same_order(name: str) -> None:
     servers, notify_time_s = SESSIONS[name]
     replay = Replay(name, *servers, notify_time_s=notify_time_s)
     replay.run()
@@ -231,7 +231,7 @@ REFUSED = re.compile(r"#!-req ([0-9a-f]+) err No such file or directory")
 
 
 @pytest.mark.parametrize(("name", "until_note"), [("orders-tcp", None), ("orders-udp", "SIGSTOP")])
-def test_questions_are_answered_in_the_recorded_order(name: str, until_note: str | None) -> None:
+def test_requests_are_answered_in_the_recorded_order(name: str, until_note: str | None) -> None:
     replay = Replay(name, ONE)
     replay.run(until_note=until_note)
     ours = [one.split(" ")[1] for one in replay.said if one.startswith("#!-req") and not one.endswith(" ack")]
@@ -254,7 +254,7 @@ def test_questions_are_answered_in_the_recorded_order(name: str, until_note: str
         assert replay.said[-1] == control.SHUTDOWN.decode()
 
 
-def test_over_udp_what_is_known_is_acknowledged_first() -> None:
+def test_only_known_requests_are_acknowledged_over_udp() -> None:
     replay = Replay("orders-udp", ONE)
     replay.run(until_note="SIGSTOP")
     acks = {one.split(" ")[1] for one in replay.said if one.startswith("#!-req") and one.endswith(" ack")}

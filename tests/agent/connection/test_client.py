@@ -74,7 +74,7 @@ def read_out(peer: socket.socket) -> bytes:
 
 
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="only Linux tells what was acknowledged")
-def test_every_event_is_with_the_peer_or_comes_back_and_never_both() -> None:
+def test_every_event_is_either_delivered_or_returned_never_both() -> None:
     async def play() -> None:
         heard, source = Heard(), Source()
         one = listener()
@@ -97,7 +97,7 @@ def test_every_event_is_with_the_peer_or_comes_back_and_never_both() -> None:
     asyncio.run(play())
 
 
-def test_sources_hear_as_the_peer_reads() -> None:
+def test_sources_are_notified_when_the_peer_reads() -> None:
     async def play() -> None:
         heard, source = Heard(), Source()
         one = listener()
@@ -122,7 +122,7 @@ def test_sources_hear_as_the_peer_reads() -> None:
     asyncio.run(play())
 
 
-def test_envelopes_in_any_pieces_then_a_lying_length() -> None:
+def test_envelopes_arrive_from_any_chunks_until_an_invalid_length() -> None:
     async def play() -> None:
         heard = Heard()
         one = listener()
@@ -158,7 +158,7 @@ def test_the_end_of_a_connection_is_reported_once() -> None:
     asyncio.run(play())
 
 
-def test_a_bug_of_ours_costs_the_connection_not_the_agent() -> None:
+def test_an_internal_error_closes_the_connection_but_not_the_agent() -> None:
     async def play() -> None:
         heard = Heard()
         heard.fails = True
@@ -173,7 +173,7 @@ def test_a_bug_of_ours_costs_the_connection_not_the_agent() -> None:
     asyncio.run(play())
 
 
-def test_datagrams() -> None:
+def test_udp_delivers_datagrams_and_returns_the_refused_ones() -> None:
     async def play() -> None:
         heard, source = Heard(), Source()
         peer = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -198,7 +198,7 @@ def test_datagrams() -> None:
     asyncio.run(play())
 
 
-def test_nobody_listens() -> None:
+def test_connecting_to_a_closed_port_fails() -> None:
     async def play() -> None:
         one = listener()
         port = one.getsockname()[1]

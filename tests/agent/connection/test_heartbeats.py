@@ -93,7 +93,7 @@ def test_a_line_for_a_node_that_stopped_reading_reaches_the_next_node(
     scene(play())
 
 
-def test_the_search_passes_over_a_server_that_accepts_and_stays_silent(
+def test_the_search_skips_a_server_that_accepts_and_stays_silent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(client, "NEXT_SERVER_AFTER_S", 0.05)

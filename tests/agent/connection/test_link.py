@@ -36,11 +36,13 @@ def link(tmp_path: Path) -> tuple[AgentLink, list[AgentLogLine]]:
 
 
 def sealed(entry: KeyEntry, method: CipherMethod = CipherMethod.AES) -> bytes:
-    return agent_message.seal(b"hello", agent_message.derive(entry), method, Counters(0, 1), 7)
+    return agent_message.seal_envelope(
+        b"hello", agent_message.derive_channel_key(entry), method, Counters(0, 1), 7
+    )
 
 
 @pytest.mark.parametrize("method", list(CipherMethod))
-def test_both_ciphers_open(tmp_path: Path, method: CipherMethod) -> None:
+def test_messages_of_both_ciphers_are_decrypted(tmp_path: Path, method: CipherMethod) -> None:
     one, told = link(tmp_path)
     assert one.open(sealed(ENTRY, method)) == b"hello"
     assert told == []
@@ -58,7 +60,7 @@ def test_undecryptable_messages_are_logged(tmp_path: Path) -> None:
     assert one.open(sealed(ENTRY)) == b"hello", "a broken envelope does not spoil the next"
 
 
-def test_a_message_that_is_too_long_is_told_and_let_go(tmp_path: Path) -> None:
+def test_a_message_that_is_too_long_is_logged_and_dropped(tmp_path: Path) -> None:
     async def play() -> None:
         one, told = link(tmp_path)
         listening = listener()
@@ -87,7 +89,7 @@ def test_a_message_that_is_too_long_is_told_and_let_go(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_a_bomb_is_refused(tmp_path: Path) -> None:
+def test_a_compression_bomb_is_refused(tmp_path: Path) -> None:
     one, told = link(tmp_path)
     bomb = zlib.compress(b"\0" * 50_000_000)
     plain = b"!" * (8 - len(bomb) % 8) + bomb
@@ -96,7 +98,7 @@ def test_a_bomb_is_refused(tmp_path: Path) -> None:
     from cryptography.hazmat.primitives.ciphers.algorithms import AES
     from cryptography.hazmat.primitives.ciphers.modes import CBC
 
-    encryptor = Cipher(AES(agent_message.derive(ENTRY).aes), CBC(b"FEDCBA0987654321")).encryptor()
+    encryptor = Cipher(AES(agent_message.derive_channel_key(ENTRY).aes), CBC(b"FEDCBA0987654321")).encryptor()
     envelope = b"#AES:" + encryptor.update(plain + bytes([pad]) * pad)
     assert one.open(envelope) is None
     assert told[0].text.startswith("(2202): Error uncompressing string.")

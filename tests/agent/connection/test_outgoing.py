@@ -13,7 +13,7 @@ class Recorder:
         self.ends.append(end)
 
 
-def test_sources_hear_of_what_the_peer_took() -> None:
+def test_sources_are_notified_of_acknowledged_events() -> None:
     source, flight = Recorder(), InFlight()
     items = [QueuedEvent(b"m", source, end) for end in (10, 20, 30)]
     flight.wrote(100, items[0])
@@ -26,22 +26,22 @@ def test_sources_hear_of_what_the_peer_took() -> None:
     assert source.ends == [10]
     flight.settle(100)
     assert source.ends == [10, 20]
-    assert flight.take_back() == [items[2]]
+    assert flight.take_unacknowledged() == [items[2]]
     assert len(flight) == 0
     flight.settle(0)
     assert source.ends == [10, 20]
 
 
-def test_a_frame_that_left_in_part_has_not_left() -> None:
+def test_a_partly_sent_frame_counts_as_unsent() -> None:
     source, flight = Recorder(), InFlight()
     item = QueuedEvent(b"m", source, 1)
     flight.wrote(100, item)
     flight.settle(1)
-    assert flight.take_back() == [item]
+    assert flight.take_unacknowledged() == [item]
     assert source.ends == []
 
 
-def test_events_without_a_source() -> None:
+def test_acknowledged_events_without_a_source_are_released() -> None:
     flight = InFlight()
     flight.wrote(10, QueuedEvent(b"m"))
     flight.settle(0)

@@ -45,7 +45,7 @@ def sent(commands: list[c.Command]) -> list[bytes]:
     return [command.message for command in commands if isinstance(command, c.SendNow)]
 
 
-def test_hello_ack_started_and_the_keepalives() -> None:
+def test_a_session_sends_hello_then_the_started_event_and_keepalives() -> None:
     session = make()
     first = session.start(0)
     assert isinstance(first[-1], c.Connect)
@@ -106,7 +106,7 @@ def test_a_silent_manager_is_left_after_time_reconnect() -> None:
     assert "Server unavailable. Setting lock." in texts(commands) and 60 <= second <= 80
 
 
-def test_a_refused_version_is_told() -> None:
+def test_a_refused_version_is_logged() -> None:
     session = make()
     session.start(0)
     session.connected(None, 0)
@@ -158,7 +158,7 @@ def test_messages_have_the_effect_that_stock_agents_show(case: dict[str, Any]) -
         st.one_of(st.binary(max_size=80), st.binary(max_size=80).map(lambda tail: b"#!-" + tail)), max_size=6
     )
 )
-def test_nothing_a_manager_sends_stops_the_agent(messages: list[bytes]) -> None:
+def test_no_message_of_a_manager_stops_the_agent(messages: list[bytes]) -> None:
     session = make()
     connected(session)
     for message in messages:
@@ -201,7 +201,7 @@ def test_a_manager_that_ends_each_connection_at_once_does_not_make_the_agent_spi
     assert connects <= 11
 
 
-def test_a_long_connection_is_followed_by_the_next_at_once() -> None:
+def test_the_agent_reconnects_at_once_after_a_long_connection() -> None:
     session = make()
     connected(session)
     assert kinds(session.lost(30.0)) == ["CloseConnection", "Connect"]
@@ -220,12 +220,12 @@ def test_events_wait_while_a_keepalive_is_unanswered() -> None:
     assert session.may_send_events(21.0)
 
 
-def test_time_reconnect_that_is_too_short() -> None:
+def test_a_time_reconnect_not_above_notify_time_is_raised() -> None:
     assert SessionSettings(servers=(), version="v", notify_time_s=20, time_reconnect_s=20).silence_s == 60
     assert SessionSettings(servers=(), version="v", notify_time_s=20, time_reconnect_s=21).silence_s == 21
 
 
-def test_force_reconnect_interval() -> None:
+def test_force_reconnect_interval_causes_a_reconnect_on_time() -> None:
     session = make(force_reconnect_interval_s=15)
     connected(session)
     session.received(control.ACK, 10.0)
@@ -235,7 +235,7 @@ def test_force_reconnect_interval() -> None:
     assert [at for at, _ in due] == [15.0]
 
 
-def test_enrollment_rounds_and_their_pauses() -> None:
+def test_enrollment_tries_each_server_with_growing_pauses() -> None:
     servers = (ServerConfig(address="s1"), ServerConfig(address="s2"))
     session = AgentSession(SessionSettings(servers=servers, version="v4.14.7"), FACTS, None)
     asked: list[tuple[float, str]] = []
@@ -253,12 +253,12 @@ def test_enrollment_rounds_and_their_pauses() -> None:
     ]  # fmt: skip
 
 
-def test_one_address_for_enrollment() -> None:
+def test_a_configured_enrollment_address_replaces_the_servers() -> None:
     settings_ = SessionSettings(servers=(ServerConfig(address="s1"),), version="v", enrollment_address="e1")
     assert AgentSession(settings_, FACTS, None).start(0) == [c.Enroll("e1")]
 
 
-def test_from_no_key_to_connecting() -> None:
+def test_a_newly_enrolled_agent_waits_loads_its_key_and_connects() -> None:
     servers = (ServerConfig(address="s1"),)
     session = AgentSession(SessionSettings(servers=servers, version="v4.14.7"), FACTS, None)
     session.start(0.0)
@@ -270,7 +270,7 @@ def test_from_no_key_to_connecting() -> None:
     assert session.status is c.Status.PENDING
 
 
-def test_a_key_that_vanished_meanwhile() -> None:
+def test_a_missing_key_causes_a_new_enrollment() -> None:
     session = AgentSession(SessionSettings(servers=(ServerConfig(address="s1"),), version="v"), FACTS, None)
     session.start(0.0)
     session.enrolled(ENTRY, 0.0)
@@ -278,7 +278,7 @@ def test_a_key_that_vanished_meanwhile() -> None:
     assert session.key_loaded(None, 20.0) == [c.Enroll("s1")]
 
 
-def test_used_up_retries_enroll_once_then_go_on() -> None:
+def test_exhausted_retries_cause_one_enrollment_and_then_more_attempts() -> None:
     servers = (
         ServerConfig(address="s1", max_retries=2, retry_interval_s=3),
         ServerConfig(address="s2", max_retries=1, retry_interval_s=1),
@@ -328,7 +328,7 @@ def test_a_handshake_without_an_answer_ends() -> None:
     assert "CloseConnection" in kinds(session.expire(60.0))
 
 
-def test_goodbyes() -> None:
+def test_shutdown_is_sent_only_on_an_established_session() -> None:
     session = make()
     assert sent(session.stop()) == []
     session = make()
@@ -337,7 +337,7 @@ def test_goodbyes() -> None:
     assert sent(session.stop()) == [control.SHUTDOWN], "also on a connection that is not answered yet"
 
 
-def test_other_settings() -> None:
+def test_new_settings_reconnect_only_if_the_server_changed() -> None:
     session = make(ServerConfig(address="s1"), ServerConfig(address="s2"))
     connected(session)
     kept = SessionSettings(servers=(ServerConfig(address="s2"), ServerConfig(address="s1")), version="v")
@@ -348,7 +348,7 @@ def test_other_settings() -> None:
     assert session.servers.current.address == "s3"
 
 
-def test_orders_for_scanning_modules_are_passed_on() -> None:
+def test_commands_for_scan_modules_are_forwarded() -> None:
     session = make()
     connected(session)
     orders = [
@@ -360,7 +360,7 @@ def test_orders_for_scanning_modules_are_passed_on() -> None:
     assert [kinds(session.received(order, 1.0)) for order in orders] == [["OrderScanModule"]] * 4
 
 
-def test_questions_of_one_counter_are_asked_once_over_udp() -> None:
+def test_a_repeated_udp_request_is_processed_once() -> None:
     session = make(ServerConfig(address="s1", protocol="udp"))
     connected(session)
     question = control.encode_request("1f", "agent", b"getstate")

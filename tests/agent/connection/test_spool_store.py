@@ -10,7 +10,7 @@ import pytest
 from garrison.agent.connection import spool_store
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.connection.spool_store import AgentSpool, SourceProgress
-from garrison.agent.sources.tail import position
+from garrison.agent.sources.tail import make_position
 from garrison.core.entropy import SystemEntropy
 
 
@@ -22,7 +22,9 @@ class Spooled:
         self.folder, self.offset, self.logged = folder, 0, []
         self.spool = AgentSpool(folder / "spool.db", SystemEntropy(), self.logged.append)
         self.left = self.spool.open()
-        self.spool.progress = lambda: SourceProgress([position("/log\udcff", 1, 2, self.offset, b"")], "c")
+        self.spool.progress = lambda: SourceProgress(
+            [make_position("/log\udcff", 1, 2, self.offset, b"")], "c"
+        )
 
     def sent(self, end: int) -> None:
         self.offset = end
@@ -47,7 +49,7 @@ def test_events_and_positions_survive_together(tmp_path: Path) -> None:
         (b"2", second.number),
         (b"3", third.number),
     ]
-    assert later.spool.stored == ([position("/log\udcff", 1, 2, 3, b"")], "c")
+    assert later.spool.stored == ([make_position("/log\udcff", 1, 2, 3, b"")], "c")
     assert later.add(b"other").number != never_sent.number
     later.spool.close(is_progress_saved=True)
     assert later.after_kill().spool.stored is None
@@ -76,7 +78,7 @@ def test_a_damaged_file_is_kept_and_replaced(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("missing_bytes", [200, 2000, 5000])
-def test_a_cut_file_is_replaced(tmp_path: Path, missing_bytes: int) -> None:
+def test_a_truncated_spool_file_is_replaced(tmp_path: Path, missing_bytes: int) -> None:
     run, path = Spooled(tmp_path), tmp_path / "spool.db"
     for _ in range(100):
         run.add(bytes(100))

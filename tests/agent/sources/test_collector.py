@@ -16,7 +16,7 @@ from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.collector import NO_SOURCE, NO_SOURCE_AFTER_S, Collector
 from garrison.agent.sources.command_source import CommandSource
 from garrison.agent.sources.followed_file import LINGER_S, MAX_GENERATIONS
-from garrison.agent.sources.shared import CommandStage, SourceDependencies, pipeline
+from garrison.agent.sources.shared import CommandStage, SourceDependencies, parse_pipeline
 from garrison.agent.sources.tail import FilePattern, Position, decode_positions, encode_positions
 from garrison.config.model import LabelConfig, LocalfileConfig
 from garrison.config.sections.log_pattern import MAX_SLOW
@@ -95,7 +95,7 @@ def append(path: Path, *lines: str) -> None:
         file.writelines(f"{line}\n" for line in lines)
 
 
-def test_only_what_comes_after_the_start(tmp_path: Path) -> None:
+def test_only_lines_written_after_the_start_are_sent(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     append(log, "old")
     rig = Rig(plain(log))
@@ -107,7 +107,7 @@ def test_only_what_comes_after_the_start(tmp_path: Path) -> None:
     assert f"(1950): Analyzing file: '{log}'." in rig.texts()
 
 
-def test_a_file_that_exists_at_the_start(tmp_path: Path) -> None:
+def test_an_existing_file_is_read_from_its_start_without_only_future_events(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     append(log, "old")
     rig = Rig(plain(log, only_future_events=False))
@@ -158,7 +158,7 @@ def test_rotation_by_renaming_loses_nothing(tmp_path: Path) -> None:
     assert len(rig.collector.positions()) == 1
 
 
-def test_the_last_words_of_a_rotated_file_need_no_newline(tmp_path: Path) -> None:
+def test_the_last_line_of_a_rotated_file_needs_no_newline(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -172,7 +172,7 @@ def test_the_last_words_of_a_rotated_file_need_no_newline(tmp_path: Path) -> Non
     assert rig.lines == ["whole", "half"]
 
 
-def test_truncation_in_place(tmp_path: Path) -> None:
+def test_a_truncated_file_is_read_again_from_its_start(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -183,7 +183,7 @@ def test_truncation_in_place(tmp_path: Path) -> None:
     assert rig.lines == ["a long line before the truncation", "after"]
 
 
-def test_truncation_that_outgrew_the_old_content(tmp_path: Path) -> None:
+def test_a_truncation_is_detected_when_the_new_content_is_longer(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -197,7 +197,7 @@ def test_truncation_that_outgrew_the_old_content(tmp_path: Path) -> None:
     assert rig.lines == ["old", "new one", "new two"]
 
 
-def test_nothing_is_read_while_the_manager_is_away_yet_every_rotation_is_seen(tmp_path: Path) -> None:
+def test_reading_pauses_without_a_manager_but_every_rotation_is_tracked(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -216,7 +216,7 @@ def test_nothing_is_read_while_the_manager_is_away_yet_every_rotation_is_seen(tm
     assert rig.lines == [f"line {number}" for number in range(MAX_GENERATIONS - 2)]
 
 
-def test_too_many_rotations_are_told(tmp_path: Path) -> None:
+def test_too_many_rotations_are_logged_as_a_loss(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -229,7 +229,7 @@ def test_too_many_rotations_are_told(tmp_path: Path) -> None:
     assert "The oldest lines are lost" in rig.texts()
 
 
-def test_a_full_ring_leaves_the_lines_in_the_file(tmp_path: Path) -> None:
+def test_a_full_buffer_leaves_the_lines_in_the_file(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log), size=10)
@@ -241,7 +241,7 @@ def test_a_full_ring_leaves_the_lines_in_the_file(tmp_path: Path) -> None:
     assert rig.lines == [f"line {number}" for number in range(100)]
 
 
-def test_two_files_share_the_room(tmp_path: Path) -> None:
+def test_two_files_share_the_buffer_space(tmp_path: Path) -> None:
     busy, calm = tmp_path / "busy.log", tmp_path / "calm.log"
     busy.touch()
     calm.touch()
@@ -255,7 +255,7 @@ def test_two_files_share_the_room(tmp_path: Path) -> None:
     assert "c0" in rig.lines
 
 
-def test_a_restart_goes_on_where_sending_stood(tmp_path: Path) -> None:
+def test_a_restart_resumes_after_the_last_sent_line(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     first = Rig(plain(log))
@@ -269,7 +269,7 @@ def test_a_restart_goes_on_where_sending_stood(tmp_path: Path) -> None:
     assert first.lines + second.lines == [f"line {number}" for number in range(10)] + ["while stopped"]
 
 
-def test_a_restart_finds_what_was_rotated_meanwhile(tmp_path: Path) -> None:
+def test_a_restart_finds_files_rotated_during_the_stop(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     append(log, "sent")
     first = Rig(plain(log, only_future_events=False))
@@ -283,7 +283,7 @@ def test_a_restart_finds_what_was_rotated_meanwhile(tmp_path: Path) -> None:
     assert second.lines == ["unsent", "newest"]
 
 
-def test_a_restart_tells_what_cannot_be_found(tmp_path: Path) -> None:
+def test_a_restart_logs_the_loss_of_a_removed_file(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     append(log, "sent")
     first = Rig(plain(log, only_future_events=False))
@@ -315,7 +315,7 @@ def test_buffered_events_survive_a_rotation_and_a_restart(tmp_path: Path) -> Non
     assert second.lines == ["one", "two", "three"]
 
 
-def test_a_backlog_has_its_limit(tmp_path: Path) -> None:
+def test_a_backlog_above_max_size_is_skipped_and_logged(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     append(log, "sent")
     config = plain(log, only_future_events=False, max_size=100)
@@ -340,7 +340,7 @@ def test_patterns_find_new_files_and_leave_out_excluded_ones(tmp_path: Path) -> 
     assert sorted(rig.lines) == ["a1", "b1"]
 
 
-def test_the_last_lines_of_an_event_wait_no_longer_than_told(tmp_path: Path) -> None:
+def test_a_multiline_event_is_sent_after_its_timeout(tmp_path: Path) -> None:
     path = tmp_path / "app.log"
     path.touch()
     config = LocalfileConfig(
@@ -359,7 +359,7 @@ def test_the_last_lines_of_an_event_wait_no_longer_than_told(tmp_path: Path) -> 
     assert rig.lines == ["error one\n  at a", "error two\n  at b"]
 
 
-def test_old_files_and_binary_ones_are_passed_over(tmp_path: Path) -> None:
+def test_old_and_binary_files_are_skipped(tmp_path: Path) -> None:
     old, fresh, binary = tmp_path / "old.log", tmp_path / "fresh.log", tmp_path / "image.log"
     rig = Rig(plain(tmp_path / "*.log", age_s=60, ignore_binaries=True, only_future_events=False))
     now = rig.clock.now().timestamp()
@@ -394,7 +394,7 @@ def test_a_rotated_file_that_matches_too_is_read_once(tmp_path: Path) -> None:
     assert sorted(rig.lines) == ["four", "one", "three", "two"]
 
 
-def test_dates_in_names_move_on(tmp_path: Path) -> None:
+def test_a_file_name_with_a_date_follows_the_current_day(tmp_path: Path) -> None:
     pattern = tmp_path / "app-%Y-%m-%d.log"
     rig = Rig(plain(pattern))
     today = rig.clock.now().astimezone()
@@ -407,7 +407,7 @@ def test_dates_in_names_move_on(tmp_path: Path) -> None:
     assert rig.lines == ["today", "tomorrow"]
 
 
-def test_other_kinds_of_files_are_told_not_read(tmp_path: Path) -> None:
+def test_non_regular_files_are_logged_and_not_read(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     rig = Rig(plain(tmp_path / "pipe"), plain(tmp_path))
     rig.rounds()
@@ -425,7 +425,7 @@ def test_unsupported_sources_are_refused_by_name(tmp_path: Path) -> None:
     assert "'/y' is not collected, because one of its patterns is invalid" in rig.texts()
 
 
-def test_filters_labels_and_out_format(tmp_path: Path) -> None:
+def test_filters_labels_and_out_format_are_applied_to_lines(tmp_path: Path) -> None:
     log, events = tmp_path / "app.log", tmp_path / "events.json"
     log.touch()
     events.touch()
@@ -441,7 +441,7 @@ def test_filters_labels_and_out_format(tmp_path: Path) -> None:
     assert sorted(rig.lines) == ["demo-host: sshd login", '{"a":1,"env":"demo"}']
 
 
-def test_reconfiguring_keeps_the_place(tmp_path: Path) -> None:
+def test_reconfiguring_keeps_the_read_position(tmp_path: Path) -> None:
     log, other = tmp_path / "app.log", tmp_path / "other.log"
     append(log, "old")
     append(other, "old")
@@ -461,7 +461,7 @@ def test_reconfiguring_keeps_the_place(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_any_mix_of_writing_rotating_losing_and_restarting(tmp_path: Path, seed: int) -> None:
+def test_each_line_arrives_once_after_any_writes_rotations_and_restarts(tmp_path: Path, seed: int) -> None:
     """Every line arrives exactly once and in order through rotations, truncations and clean restarts."""
     chance = random.Random(seed)
     log = tmp_path / "app.log"
@@ -532,7 +532,7 @@ def test_commands_run_without_a_shell() -> None:
     asyncio.run(play())
 
 
-def test_commands_wait_for_the_manager_and_come_again(tmp_path: Path) -> None:
+def test_commands_wait_for_the_manager_and_then_repeat(tmp_path: Path) -> None:
     async def play() -> None:
         rig = Rig(LocalfileConfig(log_format="command", command="echo hi", frequency_s=10))
         rig.is_connected = False
@@ -558,22 +558,22 @@ def test_commands_wait_for_the_manager_and_come_again(tmp_path: Path) -> None:
 )
 def test_shell_syntax_is_refused(command: str) -> None:
     with pytest.raises(ValueError):
-        pipeline(command)
+        parse_pipeline(command)
 
 
-def test_pipelines() -> None:
-    assert [stage.words for stage in pipeline("netstat -tulpn | sed 's/a|b/;/' | sort -k 4")] == [
+def test_a_pipeline_is_split_into_its_stages() -> None:
+    assert [stage.words for stage in parse_pipeline("netstat -tulpn | sed 's/a|b/;/' | sort -k 4")] == [
         ("netstat", "-tulpn"), ("sed", "s/a|b/;/"), ("sort", "-k", "4"),
     ]  # fmt: skip
 
 
 def test_error_output_is_joined_or_dropped_without_a_shell() -> None:
-    assert pipeline("df -P 2>&1 | grep x 2>/dev/null|sort 2>&1") == [
+    assert parse_pipeline("df -P 2>&1 | grep x 2>/dev/null|sort 2>&1") == [
         CommandStage(("df", "-P"), joins_errors=True),
         CommandStage(("grep", "x")),
         CommandStage(("sort",), joins_errors=True),
     ]
-    assert pipeline("echo 'a 2>&1 b'") == [CommandStage(("echo", "a 2>&1 b"))]
+    assert parse_pipeline("echo 'a 2>&1 b'") == [CommandStage(("echo", "a 2>&1 b"))]
 
 
 def test_the_error_output_of_a_command_becomes_events(tmp_path: Path) -> None:
@@ -587,7 +587,7 @@ def test_the_error_output_of_a_command_becomes_events(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_a_pattern_with_nested_repetition_costs_nothing(tmp_path: Path) -> None:
+def test_a_pattern_with_nested_repetition_does_not_stall_reading(tmp_path: Path) -> None:
     """An engine that backtracks would never finish the first of these lines."""
     log = tmp_path / "app.log"
     log.touch()
@@ -597,7 +597,7 @@ def test_a_pattern_with_nested_repetition_costs_nothing(tmp_path: Path) -> None:
     assert [line[:4] for line in rig.lines] == ["aaaa", "xxxx", "kept"]
 
 
-def test_a_pattern_that_only_a_backtracking_engine_knows_is_given_up_when_it_is_slow(tmp_path: Path) -> None:
+def test_a_slow_backtracking_pattern_is_disabled(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log, restrict=("^(?!.*debug)",), ignore=("(?=a)(a+)+$",)))
@@ -607,7 +607,7 @@ def test_a_pattern_that_only_a_backtracking_engine_knows_is_given_up_when_it_is_
     assert "'(?=a)(a+)+$' takes too long and is not used any more" in rig.texts()
 
 
-def test_statistics(tmp_path: Path) -> None:
+def test_statistics_count_events_and_bytes_in_total_and_per_interval(tmp_path: Path) -> None:
     log = tmp_path / "app.log"
     log.touch()
     rig = Rig(plain(log))
@@ -625,7 +625,7 @@ def test_statistics(tmp_path: Path) -> None:
     assert [(one.location, one.events, one.bytes) for one in interval.files] == [(str(log), 1, 3)]
 
 
-def test_an_agent_that_follows_nothing_says_so_after_a_while(tmp_path: Path) -> None:
+def test_an_agent_without_log_sources_warns_once_after_a_delay(tmp_path: Path) -> None:
     path = tmp_path / "late.log"
     rig = Rig(LocalfileConfig(log_format="syslog", location=str(path)))
     assert rig.collector.sources() == 0
@@ -640,7 +640,7 @@ def test_an_agent_that_follows_nothing_says_so_after_a_while(tmp_path: Path) -> 
     rig.end()
 
 
-def test_an_agent_with_a_log_says_nothing_of_that(tmp_path: Path) -> None:
+def test_an_agent_with_a_log_source_does_not_warn(tmp_path: Path) -> None:
     path = tmp_path / "x.log"
     path.touch()
     rig = Rig(LocalfileConfig(log_format="syslog", location=str(path)))

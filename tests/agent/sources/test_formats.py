@@ -19,7 +19,7 @@ def texts(log_format: str, content: bytes, labels: dict[str, str] | None = None)
     return [text.text for line in Splitter(0).feed(content) for text in collect.feed(line)]
 
 
-def test_plain_lines_go_as_they_are() -> None:
+def test_plain_lines_are_sent_unchanged() -> None:
     assert texts("syslog", b"a\r\n\n#!-agent shutdown \n") == [b"a\r", b"", b"#!-agent shutdown "]
 
 
@@ -43,7 +43,7 @@ def test_json_bombs_are_dropped() -> None:
     assert texts("json", b"[" * 50_000 + b"\n" + b'{"a":' * 20_000 + b"\n") == []
 
 
-def test_json_keeps_bytes_that_are_no_text() -> None:
+def test_json_keeps_non_utf8_bytes() -> None:
     assert texts("json", b'{"a":"caf\xe9"}\n') == [b'{"a":"caf\xe9"}']
 
 
@@ -51,7 +51,7 @@ def test_several_lines_make_one_event() -> None:
     assert texts("multi-line:3", b"first\nsecond\nthird\nfourth\n") == [b"first second third"]
 
 
-def test_an_event_ends_behind_its_last_line() -> None:
+def test_a_multiline_event_ends_at_the_offset_after_its_last_line() -> None:
     collect = make_format(LocalfileConfig(log_format="multi-line:2"))
     assert collect is not None
     ends = [text.end for line in Splitter(0).feed(b"a\nb\nc\nd\n") for text in collect.feed(line)]
@@ -70,7 +70,7 @@ TRACE = b"2026 one\n  at a\n  at b\n2026 two\n2026 three end\n"
         ("one(.|\n)*two", "all", "tab", [b"2026 one\t  at a\t  at b\t2026 two", b"2026 three end"]),
     ],
 )
-def test_an_expression_tells_which_lines_belong_together(
+def test_a_regex_groups_lines_into_events(
     pattern: str, match: str, replace: str, expected: list[bytes]
 ) -> None:
     config = LocalfileConfig(
@@ -87,7 +87,7 @@ def test_an_expression_tells_which_lines_belong_together(
     assert found[-1].end == len(TRACE)
 
 
-def test_an_expression_is_needed() -> None:
+def test_the_multiline_regex_format_requires_a_regex() -> None:
     for pattern in (None, "(", ""):
         with pytest.raises(BadPattern):
             make_format(LocalfileConfig(log_format="multi-line-regex", multiline_regex=pattern))
@@ -96,11 +96,11 @@ def test_an_expression_is_needed() -> None:
 @pytest.mark.parametrize(
     "name", ["eventlog", "multi-line:0", "multi-line:x", "multi-line:9999999", "nosuch", ""]
 )
-def test_other_formats_are_not_there(name: str) -> None:
+def test_an_unsupported_log_format_gives_none(name: str) -> None:
     assert make_format(LocalfileConfig(log_format=name)) is None
 
 
-def test_output_of_commands() -> None:
+def test_command_output_becomes_one_event_per_line_or_one_in_total() -> None:
     command = "printf 'alpha one\\n\\nbeta two\\n'"
     assert command_texts("command", command, b"alpha one\n\nbeta two\n") == [
         b"ossec: output: 'printf 'alpha one\\n\\nbeta two\\n'': alpha one",
@@ -113,7 +113,7 @@ def test_output_of_commands() -> None:
     assert command_texts("full_command", "quiet", b"\n\n") == []
 
 
-def test_out_format() -> None:
+def test_out_format_substitutes_its_variables() -> None:
     place = OutFormatValues(location="/var/log/fmt.log", hostname="demo-host", timestamp="Nov 25 01:51:24")
     pattern = "tag=$(location) host=$(hostname) msg=$(log) $(nosuch)"
     assert apply_out_format(pattern, b"plain text", place) == (

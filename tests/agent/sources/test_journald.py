@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent.sources.journald import JournaldFilter, decode_entry, syslog_text
+from garrison.agent.sources.journald import JournaldFilter, decode_entry, format_syslog_line
 from garrison.agent.sources.journald_source import MISSING, JournaldSource
 from garrison.config.model import JournaldFilterConfig, LocalfileConfig
 from garrison.config.sections.log_pattern import BadPattern
@@ -44,7 +44,7 @@ def changed(**fields: object) -> str:
 def text_of(line: str) -> str:
     entry = decode_entry(line.encode())
     assert entry is not None
-    return syslog_text(entry, "here", UTC).decode()
+    return format_syslog_line(entry, "here", UTC).decode()
 
 
 def test_an_entry_becomes_a_line_of_syslog() -> None:
@@ -65,7 +65,7 @@ def test_other_lines_are_no_entries(line: str) -> None:
     assert decode_entry(line.encode()) is None
 
 
-def test_a_filter_asks_for_a_field() -> None:
+def test_a_filter_matches_a_field_and_can_ignore_a_missing_one() -> None:
     ssh, kernel = (decode_entry(line.encode()) for line in (SSH, KERNEL))
     assert ssh is not None and kernel is not None
     unit = JournaldFilterConfig(field="_SYSTEMD_UNIT", pattern="^ssh")
@@ -107,7 +107,7 @@ async def lines(rig: Rig, count: int) -> list[str]:
     return rig.lines
 
 
-def test_the_journal_is_followed_and_goes_on_where_it_stood(
+def test_the_journal_is_followed_and_resumed_at_the_saved_position(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def work() -> None:
@@ -134,9 +134,7 @@ def test_the_journal_is_followed_and_goes_on_where_it_stood(
     asyncio.run(work())
 
 
-def test_old_entries_only_tell_where_the_journal_ends(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_old_journal_entries_are_not_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def work() -> None:
         journal = AuditLog(tmp_path, monkeypatch)
         rig = Rig(JOURNAL)
@@ -164,7 +162,7 @@ def test_an_entry_that_fits_several_blocks_is_sent_once(
     asyncio.run(work())
 
 
-def test_a_host_without_the_program_is_told(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_missing_journalctl_is_logged(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     rig = Rig(JOURNAL)
     rig.rounds()

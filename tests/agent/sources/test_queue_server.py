@@ -37,7 +37,7 @@ def test_datagrams_become_events(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_a_folder_that_is_not_there(tmp_path: Path) -> None:
+def test_a_missing_socket_folder_leaks_no_file_descriptor(tmp_path: Path) -> None:
     async def play() -> None:
         before = len(os.listdir("/proc/self/fd"))
         with pytest.raises(StoreError):

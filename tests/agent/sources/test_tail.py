@@ -16,7 +16,7 @@ from garrison.agent.sources.tail import (
     expand_date,
     is_continued_by,
     is_glob,
-    position,
+    make_position,
     too_long_text,
 )
 
@@ -31,7 +31,7 @@ SAMPLES = {
 
 
 @pytest.mark.parametrize("content", SAMPLES, ids=repr)
-def test_lines_whole_and_byte_by_byte(content: bytes) -> None:
+def test_whole_and_byte_by_byte_input_give_the_same_lines(content: bytes) -> None:
     whole = Splitter(0).feed(content)
     one = Splitter(0)
     single = [line for at in range(len(content)) for line in one.feed(content[at : at + 1])]
@@ -49,7 +49,7 @@ def test_offsets_point_behind_the_newline() -> None:
 
 
 @pytest.mark.parametrize("size", [65276, 65277, 65278, 65279, 65280, 131000])
-def test_the_line_limit(size: int) -> None:
+def test_a_line_above_the_limit_is_truncated(size: int) -> None:
     lines = Splitter(0).feed(b"x" * size + b"\nafter\n")
     assert len(lines[0].text) == min(size, MAX_LINE_BYTES)
     assert lines[0].was_cut == (size > MAX_LINE_BYTES)
@@ -65,7 +65,7 @@ def test_a_long_line_is_logged() -> None:
     )
 
 
-def test_the_end_of_a_file_that_will_not_grow() -> None:
+def test_finish_returns_the_incomplete_last_line_once() -> None:
     one = Splitter(0)
     one.feed(b"a\nrest")
     assert [(line.text, line.end) for line in one.finish()] == [(b"rest", 6)]
@@ -84,14 +84,14 @@ def test_any_split_gives_the_same_lines(content: bytes, cuts: list[int]) -> None
 
 
 @given(st.binary(max_size=400))
-def test_going_on_behind_any_line_gives_the_rest(content: bytes) -> None:
+def test_resuming_after_any_line_gives_the_remaining_lines(content: bytes) -> None:
     lines = Splitter(0).feed(content)
     for at, line in enumerate(lines):
         assert Splitter(line.end).feed(content[line.end :]) == lines[at + 1 :]
 
 
-def test_positions_come_back() -> None:
-    saved = [position("/var/log/a", 1, 2, 300, b"h" * 256), position("/var/log/a", 1, 3, 0, b"")]
+def test_positions_round_trip() -> None:
+    saved = [make_position("/var/log/a", 1, 2, 300, b"h" * 256), make_position("/var/log/a", 1, 3, 0, b"")]
     assert decode_positions(encode_positions(saved)) == saved
 
 
@@ -108,7 +108,7 @@ def test_a_broken_file_of_positions_is_refused(text: bytes) -> None:
 
 
 def test_a_file_is_known_by_inode_size_and_beginning() -> None:
-    saved = position("/a", 1, 2, 5, b"hello world")
+    saved = make_position("/a", 1, 2, 5, b"hello world")
     same = {"device": 1, "inode": 2, "size": 11, "head": b"hello world"}
     assert is_continued_by(saved, **same)  # type: ignore[arg-type]
     assert not is_continued_by(saved, **same | {"inode": 3})  # type: ignore[arg-type]
@@ -117,7 +117,7 @@ def test_a_file_is_known_by_inode_size_and_beginning() -> None:
     assert is_continued_by(saved, **same | {"head": b"hello there"})  # type: ignore[arg-type]
 
 
-def test_dates_and_patterns() -> None:
+def test_dates_in_paths_are_expanded_and_globs_are_recognized() -> None:
     day = time.struct_time((2026, 11, 25, 1, 51, 24, 2, 329, 0))
     assert expand_date("/var/log/app-%Y-%m-%d.log", day) == "/var/log/app-2026-11-25.log"
     assert expand_date("/var/log/100%.log", day) == "/var/log/100%.log"

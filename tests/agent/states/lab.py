@@ -18,7 +18,7 @@ from tests.support.wait import until
 def configured(own: str, pushed: str = "", internal: str = "") -> AgentConfig:
     text = f"<ossec_config><client><server><address>m</address></server></client>{own}</ossec_config>"
     config = parse_agent(text, internal={"local": internal}).config
-    return agent_conf.apply(
+    return agent_conf.apply_agent_conf(
         config, f"<agent_config>{pushed}</agent_config>", agent_conf.AgentIdentity(name="a", os=""), ""
     )[0]
 

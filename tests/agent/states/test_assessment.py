@@ -58,7 +58,9 @@ def result_of(text: str, number: int = 1, timeout_s: float = 60) -> str:
         ("none", ["x:y"], "Invalid rule"),
     ],
 )
-def test_rules(tmp_path: Path, condition: str, rules: list[str], expected: str) -> None:
+def test_policy_rules_give_the_expected_results(
+    tmp_path: Path, condition: str, rules: list[str], expected: str
+) -> None:
     variables = {"$d": str(tmp_path), "$dd": str(write(tmp_path / "s/a.conf", "# root yes\r\ntries 4\r\n"))}
     assert expected in result_of(policy(*rules, condition=condition, variables=variables))
 
@@ -71,7 +73,7 @@ def test_a_command_that_hangs_is_ended() -> None:
     ("text", "place"),
     [("a: [", "line"), ("a: &x b\nc: *x", "line 2: aliases"), ("[" * 20, "levels"), (policy("f:/a", condition="most"), r"checks\[0\].condition")],
 )  # fmt: skip
-def test_a_wrong_policy_names_the_place(text: str, place: str) -> None:
+def test_an_invalid_policy_is_refused_with_the_error_location(text: str, place: str) -> None:
     with pytest.raises(InvalidPolicyFile, match=place):
         decode_policy(text.encode())
 
@@ -140,7 +142,7 @@ def test_each_shipped_check_has_a_source_a_remedy_and_valid_rules() -> None:
         (900302, "apt/sources.list", "deb http://a b c", "deb [trusted=yes] http://a b c"),
     ],
 )
-def test_shipped_checks_tell_good_from_bad(
+def test_shipped_checks_pass_good_and_fail_bad_configurations(
     tmp_path: Path, number: int, name: str, good: str, bad: str
 ) -> None:
     for text, expected in ((good, "passed"), (bad, "failed")):

@@ -38,7 +38,7 @@ def test_rows_are_those_of_a_stock_agent() -> None:
 
 
 @played
-async def test_the_whole_agent_synchronizes_and_obeys_both_orders_to_scan(tmp_path: Path) -> None:
+async def test_the_agent_synchronizes_and_obeys_both_scan_commands(tmp_path: Path) -> None:
     home, file = Home(tmp_path / "home"), write(tmp_path / "w/a", "one")
     async with manager(ENTRY) as node:
 
@@ -134,7 +134,7 @@ async def test_a_change_before_the_first_connection_is_reported_with_its_diff(tm
 @pytest.mark.parametrize(
     ("old", "new"), [("abc", "abxc"), ("abc", "c"), ("", "ab"), ("abcdef", "axcdyzf"), ("ab", "")]
 )
-def test_a_diff_is_that_of_the_program(tmp_path: Path, old: str, new: str) -> None:
+def test_a_diff_equals_the_output_of_the_diff_program(tmp_path: Path, old: str, new: str) -> None:
     files = [
         write(tmp_path / name, "".join(f"{each}\n" for each in text))
         for name, text in (("a", old), ("b", new))
@@ -215,7 +215,9 @@ def test_the_records_of_a_real_auditd_name_the_author() -> None:
     )
 
 
-def test_wildcards_end_in_a_loop_of_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wildcard_expansion_terminates_in_a_symlink_loop(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(watched_paths, "MAX_EXPANDED", 100)
     for name in ("[a]", ".b"):
         (tmp_path / name).symlink_to(tmp_path)

@@ -13,7 +13,7 @@ import psutil
 import pytest
 
 from garrison.agent.inventory import accounts, network, software, system
-from garrison.agent.inventory.packages import apk_packages, dpkg_packages
+from garrison.agent.inventory.packages import parse_apk_packages, parse_dpkg_packages
 from garrison.agent.inventory.tables import keyed_rows
 from garrison.config.sections.scans import INVENTORY_PARTS
 from tests.agent.states.lab import scanning, write
@@ -30,7 +30,7 @@ def packages_of(root: Path) -> str:
 
 
 @played
-async def test_an_upgrade_is_reported_before_the_next_scan_and_a_fault_deletes_nothing(
+async def test_an_upgrade_is_reported_before_the_next_scan_and_an_error_deletes_nothing(
     tmp_path: Path,
 ) -> None:
     status = write(tmp_path / "var/lib/dpkg/status", deb("a", "1") + deb("b", "1"))
@@ -65,7 +65,7 @@ def test_packages_are_those_of_dpkg_query(tmp_path: Path) -> None:
         "${db:Status-Status}|${Package}|${Version}|${Source}\n",
     ]
     listed = [line.split("|") for line in subprocess.check_output(query, text=True).splitlines()]
-    own = [[row["name"], row["version"], row["source"].strip()] for row in dpkg_packages(status)]
+    own = [[row["name"], row["version"], row["source"].strip()] for row in parse_dpkg_packages(status)]
     assert own and sorted(own) == sorted(each[1:] for each in listed if each[0] != "config-files")
 
 
@@ -94,13 +94,13 @@ async def test_rpm_packages_name_their_source(tmp_path: Path) -> None:
 
 def test_apk_packages_name_their_origin() -> None:
     text = "P:libssl3\nV:3.3.2-r0\nA:x86_64\nI:798720\no:openssl\nF:lib\nR:libssl.so.3\n\nP:musl\nV:1.2.5-r0\no:musl\n\n"
-    assert [(row["name"], row["source"], row["size"]) for row in apk_packages(text)] == [
+    assert [(row["name"], row["source"], row["size"]) for row in parse_apk_packages(text)] == [
         ("libssl3", "openssl", 798720),
         ("musl", " ", 0),
     ]
 
 
-def test_python_and_npm_packages(tmp_path: Path) -> None:
+def test_python_and_npm_packages_are_listed(tmp_path: Path) -> None:
     write(
         tmp_path / "home/eve/.local/lib/python3.11/site-packages/a-1.dist-info/METADATA",
         "Name: a\nVersion: 1\n\nName: text",
@@ -113,7 +113,7 @@ def test_python_and_npm_packages(tmp_path: Path) -> None:
     ]
 
 
-def test_a_process_with_an_odd_name_and_its_port(tmp_path: Path) -> None:
+def test_a_process_with_an_unusual_name_is_listed_with_its_port(tmp_path: Path) -> None:
     program = tmp_path / os.fsdecode(b"a) Z \n\xff")
     program.symlink_to(shutil.which("sh"))
     with (
@@ -206,7 +206,7 @@ UnitFileState=enabled
 
 
 def test_services_leave_out_units_that_are_only_mentioned() -> None:
-    (row,) = system.systemd_services(UNITS)
+    (row,) = system.parse_systemd_services(UNITS)
     shown = [row[name] for name in ("service_id", "service_enabled", "process_pid", "process_executable")]
     assert shown == ["auditd", "enabled", 124, "/sbin/auditd"]
 

@@ -94,5 +94,5 @@ def test_replies_to_checks_that_were_not_sent_are_ignored() -> None:
 @pytest.mark.parametrize(
     "text", [b"{", b"{}", b'{"begin":1,"end":"","id":1}', b'{"begin":"\xff","end":"","id":1}']
 )
-def test_a_broken_reply_is_none(text: bytes) -> None:
+def test_a_malformed_reply_decodes_to_none(text: bytes) -> None:
     assert decode_reply(b"fim_file dbsync no_data " + text) is None

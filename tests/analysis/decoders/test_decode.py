@@ -98,7 +98,9 @@ WORKED = (
         ("q: x", (None, None), {}),
     ],
 )
-def test_the_worked_example(log: str, decoder: tuple[str | None, str | None], wanted: dict[str, str]) -> None:
+def test_the_specification_example_gives_its_decoder_and_fields(
+    log: str, decoder: tuple[str | None, str | None], wanted: dict[str, str]
+) -> None:
 
     assert names(WORKED, HEAD + log) == decoder
     assert fields(WORKED, HEAD + log) == wanted
@@ -158,11 +160,11 @@ LOOKED = (
         ),
     ],
 )
-def test_positions(decoders: str, log: str, wanted: dict[str, str]) -> None:
+def test_offsets_decide_where_a_regex_starts(decoders: str, log: str, wanted: dict[str, str]) -> None:
     assert fields(decoders, log) == wanted
 
 
-def test_a_leading_star_that_takes_nothing_leaves_nothing_at_the_start_of_a_log_without_header() -> None:
+def test_an_empty_leading_star_captures_nothing_in_a_log_without_header() -> None:
     decoders = root("r", r"<prematch>^(\S*)</prematch>") + AFTER
     assert fields(decoders, " x") == {}
 
@@ -192,18 +194,20 @@ LINE = "<prematch>^f</prematch>"
         ("f", "a", "f", {}),
     ],
 )
-def test_order(regex: str, order: str, log: str, wanted: dict[str, str]) -> None:
+def test_order_assigns_captures_to_field_names(
+    regex: str, order: str, log: str, wanted: dict[str, str]
+) -> None:
     assert fields(root("r", f"{LINE}<regex>{regex}</regex><order>{order}</order>"), log) == wanted
 
 
-def test_every_static_word() -> None:
+def test_every_static_field_name_is_accepted_in_order() -> None:
     words = "srcuser dstuser srcip dstip srcport dstport protocol action id url data extra_data status system_name".split()
     for word in words:
         decoders = root("r", rf"{LINE}<regex>f=(\S+)</regex><order>{word}</order>")
         assert fields(decoders, "f=1") == {word: "1"}
 
 
-def test_a_program_name_chooses_the_list_of_roots_for_good() -> None:
+def test_the_program_name_selects_the_root_decoders_without_fallback() -> None:
     decoders = root("n", "<prematch>x</prematch>") + root("p", "<program_name>^q$</program_name>")
     assert names(decoders, HEAD + "q: x") == ("p", None)
     assert names(decoders, HEAD + "z: x") == (None, None)
@@ -212,7 +216,7 @@ def test_a_program_name_chooses_the_list_of_roots_for_good() -> None:
     assert names(empty, "Dec 10 01:02:02 h : x") == ("p", None)
 
 
-def test_the_first_root_wins_for_good_and_never_runs_its_own_regex_beside_children() -> None:
+def test_the_first_matching_root_wins_and_skips_its_regex_if_it_has_children() -> None:
     decoders = (
         root("a", r"<prematch>^f</prematch><regex>f=(\w+)</regex><order>v</order>")
         + root("b", r"<prematch>^f=</prematch><regex>f=(\w+)</regex><order>w</order>")
@@ -331,7 +335,7 @@ JSON = "<plugin_decoder{}>JSON_Decoder</plugin_decoder>"
         ),
     ],
 )
-def test_json_reads_where_and_how_the_decoder_of_the_event_says(
+def test_the_json_plugin_uses_the_offset_and_options_of_the_event_decoder(
     decoders: str, log: str, wanted: dict[str, str]
 ) -> None:
     assert fields(decoders, log) == wanted
@@ -354,7 +358,7 @@ def test_json_reads_where_and_how_the_decoder_of_the_event_says(
         ("^[[:alpha:]]+\\h\\R", "ab\t\r\n", True),
     ],
 )
-def test_pcre2_is_the_library_with_no_option(prematch: str, log: str, fits: bool) -> None:
+def test_pcre2_patterns_use_the_default_library_options(prematch: str, log: str, fits: bool) -> None:
     decoders = root("r", f'<prematch type="pcre2">{prematch}</prematch>')
     assert names(decoders, log) == (("r", None) if fits else (None, None))
 
@@ -368,7 +372,7 @@ def test_pcre2_is_the_library_with_no_option(prematch: str, log: str, fits: bool
         (r"^(x)|(o)", "a,b", "one", {"~a": "", "~b": "o"}),
     ],
 )
-def test_captures_of_pcre2(regex: str, order: str, log: str, wanted: dict[str, str]) -> None:
+def test_pcre2_captures_become_fields(regex: str, order: str, log: str, wanted: dict[str, str]) -> None:
     decoders = root("r", rf'<prematch>\w</prematch><regex type="pcre2">{regex}</regex><order>{order}</order>')
     assert fields(decoders, log) == wanted
 
@@ -376,7 +380,7 @@ def test_captures_of_pcre2(regex: str, order: str, log: str, wanted: dict[str, s
 NOTHING_CAPTURED = '<regex type="pcre2">(z)?</regex><order>a,b</order>'
 
 
-def test_captures_left_over_from_the_pcre2_test_before() -> None:
+def test_captures_of_the_previous_pcre2_match_can_carry_over() -> None:
     left = root("r", f'<prematch type="pcre2">^(p)(q)</prematch>{NOTHING_CAPTURED}')
     assert fields(left, "pqz") == {"~a": "p", "~b": "q"}
     gone = root("r", rf"<prematch>^(p)q</prematch>{NOTHING_CAPTURED}")
@@ -399,7 +403,7 @@ def test_at_most_256_dynamic_fields_then_decoding_ends() -> None:
     assert event.static == {}
 
 
-def test_fields_that_add_up_over_events() -> None:
+def test_accumulated_fields_carry_over_to_later_events_with_the_same_id() -> None:
     decoders = root("r", "<prematch>^r</prematch><accumulate>no</accumulate>") + kid(
         "c",
         r"<prematch>^r</prematch><accumulate />"
@@ -447,7 +451,9 @@ def test_fields_that_add_up_over_events() -> None:
         (b"(x) root@1.1.1.1->/etc", b"000", b"(x) root@1.1.1.1->/etc", b"manager"),
     ],
 )
-def test_places(location: bytes, agent: bytes, shown: bytes, host: bytes) -> None:
+def test_the_location_gives_agent_id_shown_location_and_hostname(
+    location: bytes, agent: bytes, shown: bytes, host: bytes
+) -> None:
     analyzer = analyzers("")[0]
     verdict = analyzer.analyze(Arrival(queue="1", location=location, message=b"log", at=1.0))
     assert verdict is not None
@@ -455,7 +461,7 @@ def test_places(location: bytes, agent: bytes, shown: bytes, host: bytes) -> Non
     assert (event.agent_id, event.location, event.hostname) == (agent, shown, host)
 
 
-def test_an_agents_name_replaces_the_host_of_the_header_and_a_place_without_end_is_refused() -> None:
+def test_the_agent_name_replaces_the_header_host_and_a_bad_location_is_refused() -> None:
     analyzer = analyzers("")[0]
     arrival = Arrival(
         queue="1", location=b"[001] (web01) any->x", message=b"Dec 29 10:00:01 real sshd[1]: x\0", at=1.0

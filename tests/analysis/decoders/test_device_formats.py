@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.decoders.device_formats import event_format_values, named_values
+from garrison.analysis.decoders.device_formats import event_format_values, parse_named_values
 from garrison.analysis.decoders.header_forms import read_header
 from tests.support.cost import cost_s
 
@@ -13,7 +13,7 @@ from tests.support.cost import cost_s
     "text", [rb'user="a\" src=1" src=2', rb'[user:"a\" src=1"; src:"2"]', rb'n=1|user=a" src\=1|src=2|']
 )
 def test_text_inside_a_value_is_no_field(text: bytes) -> None:
-    assert list(named_values(text))[-2:] == [(b"user", b'a" src=1'), (b"src", b"2")]
+    assert list(parse_named_values(text))[-2:] == [(b"user", b'a" src=1'), (b"src", b"2")]
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ def test_text_inside_a_value_is_no_field(text: bytes) -> None:
         rb"LEEF:2.0|A\|B|P|1|7|0x7c|msg=a src=1|src=2",
     ],
 )
-def test_escapes_and_delimiters(text: bytes) -> None:
+def test_cef_and_leef_escapes_and_delimiters_are_parsed(text: bytes) -> None:
     pairs = event_format_values(text)
     assert pairs is not None
     assert [pairs[0], *pairs[-2:]] == [(b"device.vendor", b"A|B"), (b"msg", b"a src=1"), (b"src", b"2")]
@@ -37,11 +37,11 @@ def test_an_incomplete_header_is_refused() -> None:
 
 
 @pytest.mark.parametrize("unit", [b"a", b" a", b'a="', b"\\", b"|a", b"1"])
-def test_long_texts_stay_quick(unit: bytes) -> None:
+def test_long_texts_are_parsed_quickly(unit: bytes) -> None:
     text = unit * 30_000
 
     def read() -> object:
-        return list(named_values(text)), event_format_values(b"CEF:0|||||||" + text), read_header(text)
+        return list(parse_named_values(text)), event_format_values(b"CEF:0|||||||" + text), read_header(text)
 
     assert cost_s(read, 0.5) < 0.5
 
@@ -50,7 +50,7 @@ def test_long_texts_stay_quick(unit: bytes) -> None:
     ("header", "host"),
     [(b"<164>", None), (b"Oct 03 2018 17:34:08: ", None), (b"52: Oct  3 17:34:08.123 UTC: gate ", b"gate")],
 )
-def test_headers_of_devices(header: bytes, host: bytes | None) -> None:
+def test_device_headers_are_split_into_host_and_log(header: bytes, host: bytes | None) -> None:
     found = read_header(header + b"%ASA-4-106023: Deny")
     assert found is not None
     assert (found.hostname, found.program_name, found.log) == (host, None, b"%ASA-4-106023: Deny")

@@ -14,7 +14,7 @@ from garrison.analysis.decoders.fields import (
 from tests.alerts.samples import event
 
 
-def test_the_first_of_a_name_counts() -> None:
+def test_lookup_by_name_ignores_case_and_returns_the_first_field() -> None:
     subject = event(dynamic=[])
     add_named(subject, "User", "ana")
     add_dynamic(subject, b"uSER", b"ben")
@@ -23,7 +23,7 @@ def test_the_first_of_a_name_counts() -> None:
     assert subject.by_name == {b"user": b"ana", b"role": b"x"}
 
 
-def test_there_is_an_end() -> None:
+def test_dynamic_fields_are_bounded() -> None:
     subject = event(dynamic=[])
     for number in range(MAX_DYNAMIC_FIELDS + 2):
         add_named(subject, f"n{number}", "v")
@@ -31,11 +31,11 @@ def test_there_is_an_end() -> None:
     assert len(subject.dynamic) == MAX_DYNAMIC_FIELDS == len(subject.by_name)
 
 
-def test_foreign_bytes_come_back() -> None:
+def test_non_utf8_bytes_round_trip() -> None:
     assert raw_text(b"\xff\xc3\xa4".decode("utf-8", "surrogateescape")) == b"\xff\xc3\xa4"
 
 
-def test_a_name_is_known_by_its_place() -> None:
+def test_field_names_are_cached_by_path() -> None:
     book = FieldNameCache()
     for _ in range(2):
         assert book.names_of("Win.", "EventID") == (b"Win.EventID", b"win.eventid")
@@ -43,14 +43,14 @@ def test_a_name_is_known_by_its_place() -> None:
     assert [list(book.at(way)) for way in ("Win.", "", "other.")] == [["EventID"], ["Win.EventID"], []]
 
 
-def test_long_names_and_long_ways_are_not_remembered() -> None:
+def test_long_names_and_long_paths_are_not_cached() -> None:
     book = FieldNameCache()
     for way, name in (("", "n" * 200), ("w" * 200 + ".", "n"), ("w" * 100, "n" * 100)):
         assert book.names_of(way, name)[0] == (way + name).encode()
         assert book.at(way) == {}
 
 
-def test_a_full_book_begins_anew() -> None:
+def test_a_full_name_cache_is_cleared() -> None:
     book = FieldNameCache()
     known = book.at("a.")
     first = book.names_of("a.", "x")

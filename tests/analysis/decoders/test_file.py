@@ -116,18 +116,18 @@ WARNED = [
 
 
 @pytest.mark.parametrize("decoders", GOOD)
-def test_what_may_be_written(decoders: str) -> None:
+def test_valid_decoders_load_without_diagnostics(decoders: str) -> None:
     assert told(BOTH + decoders) == ([], [])
 
 
 @pytest.mark.parametrize(("decoders", "error"), BAD)
-def test_what_is_wrong(decoders: str, error: str) -> None:
+def test_invalid_decoders_give_an_error(decoders: str, error: str) -> None:
     errors, _ = told(BOTH + decoders)
     assert any(error in each for each in errors), errors
 
 
 @pytest.mark.parametrize(("decoders", "warning"), WARNED)
-def test_what_is_tolerated(decoders: str, warning: str) -> None:
+def test_tolerated_mistakes_give_only_a_warning(decoders: str, warning: str) -> None:
     errors, warnings = told(BOTH + decoders)
     assert errors == [] and any(warning in each for each in warnings)
 
@@ -149,7 +149,7 @@ def test_what_is_tolerated(decoders: str, warning: str) -> None:
         ("<prematch><![CDATA[x]]> !></prematch>", ["x"], []),
     ],
 )  # fmt: skip
-def test_pieces_of_a_pattern(decoders: str, fit: list[str], unfit: list[str]) -> None:
+def test_repeated_pattern_elements_are_concatenated(decoders: str, fit: list[str], unfit: list[str]) -> None:
     decoders = root("d", decoders)
     assert [names(decoders, log)[0] for log in fit] == ["d"] * len(fit)
     assert [names(decoders, log)[0] for log in unfit] == [None] * len(unfit)
@@ -161,12 +161,12 @@ def test_a_leading_exclamation_mark_negates_a_program_name() -> None:
     assert names(decoders, "Dec 10 01:02:02 h r: x")[0] is None
 
 
-def test_the_regex_of_pieces() -> None:
+def test_repeated_regex_elements_capture_as_one_regex() -> None:
     decoders = root("d", r"<prematch>^</prematch><regex>(\w+)</regex><regex>=(\w+)</regex><order>a,b</order>")
     assert fields(decoders, "x=y") == {"~a": "x", "~b": "y"}
 
 
-def test_the_last_order_plugin_and_type_count() -> None:
+def test_the_last_order_plugin_and_type_elements_win() -> None:
     decoders = root(
         "d",
         r"<prematch>^</prematch><regex>(\w+)</regex><order>a</order><order>b</order><type>ids</type><type>squid</type>",
@@ -191,11 +191,11 @@ def test_the_last_order_plugin_and_type_count() -> None:
         (r"<prematch>^(\w)$|$(</prematch>".replace("$(", "x"), "d"),
     ],
 )
-def test_variables(text: str, log: str) -> None:
+def test_variables_are_substituted_in_decoders(text: str, log: str) -> None:
     assert names('<var name="V">d</var>' + root("d", text), log)[0] == "d"
 
 
-def test_variables_end_with_their_file_and_unknown_ones_are_told() -> None:
+def test_variables_are_local_to_their_file_and_unknown_ones_are_reported() -> None:
     files = (
         '<var name="V">d</var>' + root("d", "<prematch>^$V</prematch>"),
         root("e", "<prematch>^a$V</prematch>"),
@@ -205,7 +205,7 @@ def test_variables_end_with_their_file_and_unknown_ones_are_told() -> None:
     assert errors == ["unknown variable $W"]
 
 
-def test_variables_do_not_multiply_without_end() -> None:
+def test_variable_expansion_is_bounded() -> None:
     errors, _ = told(
         f'<var name="V">{"x" * 20_000}</var>' + root("d", f"<prematch>{'$V' * 9_000}</prematch>")
     )
@@ -230,12 +230,12 @@ def test_variables_do_not_multiply_without_end() -> None:
         f"<decoder name='r'><prematch>{'a' * 20481}</prematch></decoder>",
     ],
 )
-def test_files_that_are_not_of_the_dialect(text: str) -> None:
+def test_a_malformed_decoder_file_gives_one_error(text: str) -> None:
     errors, _ = told(BOTH + text)
     assert len(errors) == 1
 
 
-def test_a_huge_or_deep_file_ends() -> None:
+def test_loading_a_huge_or_deeply_nested_file_terminates() -> None:
     assert told("<" * 100_000)[0]
     assert told(root("r", "<prematch>" + "\\" * 20_000 + "</prematch>"))[0]
     assert told("<x>" * 100_000)[0]

@@ -69,7 +69,9 @@ OTHERS = [
 
 
 @pytest.mark.parametrize(("message", "timestamp", "host", "program", "log"), ROWS)
-def test_forms(message: str, timestamp: str | None, host: str | None, program: str | None, log: str) -> None:
+def test_each_header_form_gives_timestamp_host_program_and_log(
+    message: str, timestamp: str | None, host: str | None, program: str | None, log: str
+) -> None:
     header = read_header(message.encode())
     assert header is not None
     wanted = tuple(None if text is None else text.encode() for text in (timestamp, host, program, log))
@@ -77,11 +79,11 @@ def test_forms(message: str, timestamp: str | None, host: str | None, program: s
 
 
 @pytest.mark.parametrize("message", OTHERS)
-def test_other_messages(message: str) -> None:
+def test_a_message_without_a_known_header_gives_none(message: str) -> None:
     assert read_header(message.encode()) is None
 
 
-def test_hostile_headers_end() -> None:
+def test_parsing_hostile_headers_terminates() -> None:
     for piece in (b"1 - - - - - [", b"[", b'["', b"[]", b'[\\"]', b"a", b":", b"1 "):
         for head in (b"<1>1 - - - - - ", b"Dec 29 10:00:01 ", b"<1>1 ", b""):
             read_header(head + piece * 30_000)
@@ -98,7 +100,7 @@ def judged(analyzer: Analyzer, message: str, location: bytes = b"x") -> Event:
     return verdict.event
 
 
-def test_a_log_that_no_decoder_takes_is_looked_at_again() -> None:
+def test_an_undecoded_log_is_decoded_again_with_other_header_forms() -> None:
     for analyzer in analyzers(DECODERS):
         for head in (row[0].removesuffix("x") for row in ROWS if row[3] == "prog" and row[4] == "x"):
             event = judged(analyzer, head + "x bob")
@@ -111,7 +113,7 @@ def test_a_log_that_no_decoder_takes_is_looked_at_again() -> None:
         assert event.static == {"dstuser": b"bob"}
 
 
-def test_a_decoder_keeps_the_log_that_it_takes_and_rules_get_host_and_program() -> None:
+def test_a_decoded_log_keeps_its_decoder_and_rules_get_host_and_program() -> None:
     taken = root("z", r"<prematch>^\d+-\d+-\d+T\S+Z host </prematch>") + DECODERS
     for analyzer in analyzers(taken):
         event = judged(analyzer, "2007-06-14T15:48:55Z host prog: x bob")
@@ -150,7 +152,7 @@ def test_own_rules_on_program_and_host_fire_without_a_decoder(head: str) -> None
 @pytest.mark.parametrize(
     "head", ["Dec 18 15:02:58 prog[12]: ", "Dec 18 15:02:58 prog: ", "1 - - prog - - - "]
 )
-def test_the_address_of_a_network_sender_stands_for_a_host_that_it_does_not_name(head: str) -> None:
+def test_the_sender_address_is_the_hostname_if_the_header_has_none(head: str) -> None:
     for analyzer in analyzers(DECODERS):
         verdict = analyzer.analyze(
             Arrival(queue="2", location=b"192.0.2.7", message=(head + "x bob").encode(), at=1.0)
@@ -185,7 +187,7 @@ TODAY: dict[str, tuple[str | None, str]] = {
 
 
 @pytest.mark.skipif(not CASES.exists(), reason=ABSENT)
-def test_current_programs() -> None:
+def test_headers_of_current_programs_give_host_program_and_log() -> None:
     analyzer = Analyzer(full_program(), host_name=b"manager")
     for case in map(json.loads, CASES.read_text("utf-8").splitlines()):
         if case.get("queue", "1") != "1":

@@ -140,17 +140,17 @@ SONIC_ROWS: list[tuple[str, Fields, str]] = [
 
 
 @pytest.mark.parametrize(("log", "wanted"), PF_ROWS)
-def test_pf(log: str, wanted: Fields) -> None:
+def test_the_pf_plugin_extracts_the_expected_fields(log: str, wanted: Fields) -> None:
     assert fields(PF, log) == wanted
 
 
 @pytest.mark.parametrize(("log", "wanted"), SYMANTEC_ROWS)
-def test_symantec(log: str, wanted: Fields) -> None:
+def test_the_symantec_plugin_extracts_the_expected_fields(log: str, wanted: Fields) -> None:
     assert fields(SYMANTEC, log) == wanted
 
 
 @pytest.mark.parametrize(("log", "wanted", "category"), SONIC_ROWS)
-def test_sonicwall(log: str, wanted: Fields, category: str) -> None:
+def test_the_sonicwall_plugin_extracts_fields_and_category(log: str, wanted: Fields, category: str) -> None:
     assert fields(SONIC, log) == wanted
     assert decoded(SONIC, log).category == category
 
@@ -237,7 +237,7 @@ ARRAY_ROWS = [
 
 
 @pytest.mark.parametrize(("log", "wanted"), JSON_ROWS)
-def test_json(log: str | bytes, wanted: Fields) -> None:
+def test_the_json_plugin_extracts_the_expected_fields(log: str | bytes, wanted: Fields) -> None:
     assert fields(JSON, log) == wanted
 
 
@@ -247,16 +247,16 @@ def test_json_null_is_discarded_where_the_decoder_says_so_but_not_inside_arrays(
 
 
 @pytest.mark.parametrize(("array", "wanted"), CSV_ROWS)
-def test_json_arrays_as_csv(array: str, wanted: str | None) -> None:
+def test_json_arrays_are_joined_as_csv_when_configured(array: str, wanted: str | None) -> None:
     assert fields(JSON, f'{{"a":{array}}}', joins_arrays=True) == ({} if wanted is None else {"~a": wanted})
 
 
 @pytest.mark.parametrize(("array", "wanted"), ARRAY_ROWS)
-def test_json_arrays_as_text(array: str, wanted: str) -> None:
+def test_json_arrays_are_kept_as_text_by_default(array: str, wanted: str) -> None:
     assert fields(JSON, f'{{"a":{array}}}') == {"~a": wanted}
 
 
-def test_json_keeps_foreign_bytes() -> None:
+def test_json_keeps_non_utf8_bytes() -> None:
     assert decoded(JSON, b'{"a":"\xff","\xfe":"x"}').dynamic == [(b"a", b"\xff"), (b"\xfe", b"x")]
 
 
@@ -311,7 +311,7 @@ def plain(value: Any) -> Any:
     st.integers(0, 300),
     st.binary(max_size=2),
 )
-def test_the_quick_reader_of_json_equals_the_forgiving_one(
+def test_the_fast_json_parser_equals_the_lenient_one(
     value: Any, is_ascii: bool, tail: bytes, place: int, noise: bytes
 ) -> None:
     text = json.dumps(value, ensure_ascii=is_ascii).encode("utf-8", "surrogatepass")
@@ -349,7 +349,9 @@ SAID = "Alert Level: 3; Rule: 5502 - Login session closed.; Location: gate->/var
         ("Alert Level:" + ";: " * 20_000, None),
     ],
 )  # fmt: skip
-def test_forwarded_alerts(log: str, wanted: ForwardedAlert | None) -> None:
+def test_the_forwarded_alert_plugin_sets_category_and_forwarded_data(
+    log: str, wanted: ForwardedAlert | None
+) -> None:
     event = decoded(ALERT, log)
     assert (event.category, event.forwarded) == (FORWARDED, wanted)
 
@@ -360,4 +362,4 @@ def test_forwarded_alerts(log: str, wanted: ForwardedAlert | None) -> None:
     ids=range(5),
 )
 def test_the_quick_reader_loses_nothing_of_compact_json(text: bytes) -> None:
-    assert cjson.print_compact(cjson.parse_quickly(text)) == cjson.print_compact(cjson.parse(text))
+    assert cjson.format_compact(cjson.parse_quickly(text)) == cjson.format_compact(cjson.parse(text))

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.analysis.decoders.predecode import Header, cut_header, shown_hostname
+from garrison.analysis.decoders.predecode import Header, cut_header, output_hostname
 
 NONE = None
 Row = tuple[str, str | None, str | None, str | None, str | None]
@@ -156,7 +156,7 @@ def encoded(*texts: str | None) -> tuple[bytes | None, ...]:
 
 
 @pytest.mark.parametrize("row", DATED + OTHER, ids=[row[0] for row in DATED + OTHER])
-def test_forms(row: Row) -> None:
+def test_each_header_form_gives_timestamp_host_program_and_log(row: Row) -> None:
     message, timestamp, host, program, log = row
     assert said(cut_header(message.encode())) == encoded(
         timestamp, host, program, message if log is None else log
@@ -165,14 +165,16 @@ def test_forms(row: Row) -> None:
 
 @pytest.mark.parametrize("row", BEHIND, ids=[row[0] for row in BEHIND])
 @pytest.mark.parametrize("date", ["Dec 29 10:00:01 ", "2015 Dec 29 10:00:01 ", "2015-04-16 21:51:02,805 "])
-def test_host_and_program(date: str, row: tuple[str, str | None, str | None, str | None]) -> None:
+def test_host_and_program_are_parsed_after_the_date(
+    date: str, row: tuple[str, str | None, str | None, str | None]
+) -> None:
     text, host, program, log = row
     assert said(cut_header((date + text).encode())) == encoded(
         date[:-1], host, program, text if log is None else log
     )
 
 
-def test_an_umlaut_in_the_month_is_repaired_for_the_tests_only() -> None:
+def test_an_umlaut_in_the_month_is_repaired_only_for_matching() -> None:
     header = cut_header(b"M\xc3\xa4r 02 17:30:52 host prog: umlaut")
     assert said(header) == (b"M\xc3\xa4r 02 17:30:5", b"host", b"prog", b"umlaut")
 
@@ -197,7 +199,7 @@ BYTE_BEFORE = [
 
 
 @pytest.mark.parametrize(("message", "follows"), BYTE_BEFORE)
-def test_a_byte_of_the_header_before_the_log(message: bytes, follows: bool) -> None:
+def test_the_header_records_whether_a_byte_precedes_the_log(message: bytes, follows: bool) -> None:
     assert cut_header(message).follows_byte is follows
 
 
@@ -211,8 +213,8 @@ def test_a_byte_of_the_header_before_the_log(message: bytes, follows: bool) -> N
         (b"2015 Dec 29 10:00:01 host prog: x", None),
     ],
 )
-def test_the_host_that_outputs_show_has_a_form_of_its_own(full_log: bytes, shown: bytes | None) -> None:
-    assert shown_hostname(full_log) == shown
+def test_the_hostname_for_outputs_is_parsed_from_the_full_log(full_log: bytes, shown: bytes | None) -> None:
+    assert output_hostname(full_log) == shown
 
 
 HEADS = st.sampled_from([row[0].encode() for row in DATED + OTHER] + [b"M\xc3\xa4r 02 17:30:52 h p: x"])
@@ -220,7 +222,7 @@ HEADS = st.sampled_from([row[0].encode() for row in DATED + OTHER] + [b"M\xc3\xa
 
 @settings(max_examples=500, deadline=None)
 @given(HEADS, st.lists(st.tuples(st.integers(0, 40), st.binary(max_size=3)), max_size=3), st.integers(0, 80))
-def test_any_header_is_cut_without_inventing_a_byte(
+def test_all_header_parts_are_substrings_of_the_message(
     head: bytes, changes: list[tuple[int, bytes]], length: int
 ) -> None:
     for place, piece in changes:

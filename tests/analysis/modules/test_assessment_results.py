@@ -45,7 +45,7 @@ def said() -> list[tuple[float, str, dict[str, Any]]]:
     return [(at, text[6:], json.loads(text[6:])) for at, text in texts if text.startswith("p:sca:")]
 
 
-def test_the_recorded_conversation() -> None:
+def test_a_recorded_conversation_gives_the_stock_requests_and_alerts() -> None:
     manager, asked_by_the_reference = Manager(), set()
     for each in vectors("states/sca.json")["events"]:
         text = each.get("plaintext", "")

@@ -61,7 +61,7 @@ def fim(change: str = "modified", kind: str = "file", **data: Any) -> bytes:
 # -- file integrity
 
 
-def test_a_changed_file(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_changed_file_gives_alert_550_with_syscheck_fields(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TZ", "UTC")
     time.tzset()
     shown = alert(fim(), b"syscheck", "8")
@@ -97,7 +97,7 @@ def test_every_change_of_every_kind_has_its_rule(change: str, kind: str, rule: s
     assert alert(fim(change, kind), b"syscheck", "8")["rule"]["id"] == rule
 
 
-def test_windows_permissions_audit_and_tags() -> None:
+def test_windows_permissions_audit_data_and_tags_appear_in_the_alert() -> None:
     rights = {"S-1": {"name": "SYSTEM", "allowed": ["read_data", "delete"], "denied": []}}
     text = fim(
         tags="a,b", content_changes="< x\n> y", hard_links=["/etc/c"],
@@ -127,7 +127,7 @@ NO_FIM = [
 
 
 @pytest.mark.parametrize("text", NO_FIM)
-def test_what_is_no_change_is_no_event(text: bytes) -> None:
+def test_a_message_that_is_no_file_change_is_refused(text: bytes) -> None:
     analyze = analyzer()
     assert judged(text, b"syscheck", "8", analyze) is None and analyze.state.modules.refused == 1
 
@@ -135,7 +135,7 @@ def test_what_is_no_change_is_no_event(text: bytes) -> None:
 # -- rootcheck
 
 
-def test_rootcheck_and_its_first_time() -> None:
+def test_a_rootcheck_event_alerts_and_is_recognized_when_repeated() -> None:
     text = b"System Audit: CIS - Test check {CIS: 1.1.1 RHEL7} {PCI_DSS: 2.2, 2.2.1}. File: /etc/fstab. Reference: http://x ."
     analyze = analyzer()
     shown = alert(text, b"rootcheck", "9", analyze)
@@ -157,7 +157,9 @@ def test_rootcheck_and_its_first_time() -> None:
         (b"Plain", b"Plain", None),
     ],
 )  # fmt: skip
-def test_titles_and_files(text: bytes, title: bytes, file: bytes | None) -> None:
+def test_title_and_file_are_extracted_from_a_rootcheck_log(
+    text: bytes, title: bytes, file: bytes | None
+) -> None:
     verdict = judged(text, b"rootcheck", "9")
     assert verdict is not None
     assert (verdict.event.by_name.get(b"title"), verdict.event.by_name.get(b"file")) == (title, file)
@@ -180,7 +182,7 @@ CHECK = {
 }  # fmt: skip
 
 
-def test_a_check_speaks_when_its_result_changes() -> None:
+def test_a_check_alerts_only_when_its_result_changes() -> None:
     analyze = analyzer()
     first = alert(json.dumps(CHECK).encode(), b"sca", "p", analyze)
     assert first["rule"]["id"] == "19007" and "previous_result" not in first["data"]["sca"]["check"]
@@ -198,7 +200,7 @@ def test_a_check_speaks_when_its_result_changes() -> None:
                   "file": ["/etc/x", "/etc/y"], "result": "passed", "previous_result": "failed"}}}  # fmt: skip
 
 
-def test_a_summary() -> None:
+def test_a_scan_summary_alerts_and_an_unchanged_one_has_no_data() -> None:
     said = {"type": "summary", "scan_id": 1700000002, "name": "CIS Demo", "description": "d", "policy_id": "cis_demo",
             "passed": 1, "failed": 2, "invalid": 0, "total_checks": 3, "score": 33.3333, "start_time": 1, "end_time": 2,
             "hash": "h", "hash_file": "f", "file": "cis_demo.yml"}  # fmt: skip
@@ -219,7 +221,7 @@ def test_a_summary() -> None:
 # -- inventory
 
 
-def test_a_row_of_the_inventory() -> None:
+def test_an_inventory_row_is_decoded_as_a_syscollector_event() -> None:
     text = (
         b'{"type":"dbsync_ports","operation":"INSERTED","data":{"checksum":"a","item_id":"b","inode":5,'
         b'"local_ip":"0.0.0.0","local_port":4444,"pid":9,"process":"nc","protocol":"tcp","remote_ip":"0.0.0.0",'
@@ -254,7 +256,9 @@ def test_a_row_of_the_inventory() -> None:
         ("hwinfo", {"board_serial": "s", "cpu_mhz": 2.5}, {"hardware": {"serial": "s", "cpu_mhz": "2.5"}}),
     ],
 )
-def test_columns_have_their_names(table: str, row: dict[str, Any], data: dict[str, Any]) -> None:
+def test_inventory_columns_are_mapped_to_alert_fields(
+    table: str, row: dict[str, Any], data: dict[str, Any]
+) -> None:
     text = json.dumps({"type": f"dbsync_{table}", "operation": "MODIFIED", "data": row}).encode()
     wanted = {"type": f"dbsync_{table}", **data, "operation_type": "MODIFIED"}
     assert alert(text, b"syscollector", "d")["data"] == wanted
@@ -270,7 +274,7 @@ def test_columns_have_their_names(table: str, row: dict[str, Any], data: dict[st
         (b'{"type":"port","data":{}}', b"syscollector"),
     ],
 )
-def test_other_rows_are_no_events(text: bytes, place: bytes) -> None:
+def test_unsupported_inventory_rows_give_no_event(text: bytes, place: bytes) -> None:
     assert judged(text, place, "d") is None
 
 
@@ -294,7 +298,7 @@ def channel(xml: str, message: str = MESSAGE) -> bytes:
     return json.dumps({"Message": message, "Event": xml}).encode()
 
 
-def test_a_failed_logon() -> None:
+def test_a_failed_windows_logon_gives_alert_60122() -> None:
     shown = alert(channel(FAILED_LOGON), b"EventChannel", "f", Analyzer(stock_program(), host_name=b"vm"))
     assert (shown["rule"]["id"], shown["rule"]["level"]) == ("60122", 5) and "full_log" not in shown
     assert json.dumps(shown["data"]) == json.dumps({"win": {
@@ -309,7 +313,7 @@ def test_a_failed_logon() -> None:
     assert shown["decoder"] == {"name": "windows_eventchannel"} and "predecoder" not in shown
 
 
-def test_other_sections_unnamed_data_and_audit_policies() -> None:
+def test_other_windows_sections_unnamed_data_and_audit_policies_are_decoded() -> None:
     xml = (
         "<Event><System><EventID>1</EventID></System><EventData><Data>one</Data><Data>two </Data><Binary>00</Binary>"
         "<Data Name='CategoryId'>%%8273</Data><Data Name='SubcategoryId'>%%12544</Data>"
@@ -333,7 +337,7 @@ def test_other_sections_unnamed_data_and_audit_policies() -> None:
         channel('<!DOCTYPE a [<!ENTITY b "cc"><!ENTITY d "&b;&b;">]><Event>&d;</Event>'),
     ],
 )  # fmt: skip
-def test_xml_that_is_not_plain_and_small_is_no_event(text: bytes) -> None:
+def test_unsafe_or_oversized_xml_gives_no_event(text: bytes) -> None:
     assert judged(text, b"EventChannel", "f") is None
 
 
@@ -350,7 +354,7 @@ REFUSED_CHARACTERS = [
 
 
 @pytest.mark.parametrize(("written", "kept", "count"), REFUSED_CHARACTERS)
-def test_one_refused_character_costs_a_windows_event_nothing_else(
+def test_an_invalid_character_does_not_lose_the_rest_of_a_windows_event(
     written: str, kept: str, count: str | None
 ) -> None:
     text = channel(FAILED_LOGON.replace(">eve<", f">{written}<"))
@@ -364,7 +368,7 @@ def test_one_refused_character_costs_a_windows_event_nothing_else(
 # -- the rest
 
 
-def test_cis_cat() -> None:
+def test_a_cis_cat_result_alerts_only_from_its_own_location() -> None:
     text = (
         b'{"type":"scan_result","scan_id":1,"cis":{"rule_id":"1.1","rule_title":"t","group":"g","description":"d",'
         b'"rationale":"r","remediation":"m","result":"fail"}}'
@@ -389,7 +393,7 @@ def test_database_traffic_and_upgrades_are_no_events() -> None:
         (b"wazuh: Agent buffer: 'flooded'.", b"wazuh-agent", 204),
     ],
 )
-def test_the_life_of_an_agent(text: bytes, place: bytes, rule: int) -> None:
+def test_agent_lifecycle_events_match_their_rules(text: bytes, place: bytes, rule: int) -> None:
     verdict = judged(text, place, "1")
     assert verdict is not None and verdict.rule is not None and verdict.rule.id == rule
 

@@ -58,7 +58,7 @@ LONG_FROM = st.sampled_from([1_024, -1])
 
 @settings(max_examples=800, deadline=None)
 @given(PATTERNS, st.lists(SUBJECTS, min_size=4, max_size=4), LONG_FROM)
-def test_osregex_equals_the_plain_walk_of_the_specification(
+def test_osregex_equals_the_reference_algorithm_of_the_specification(
     source: bytes, subjects: list[bytes], size: int
 ) -> None:
     try:
@@ -96,7 +96,9 @@ def assert_is_let_through(pattern: Pattern, subject: bytes) -> None:
     ),
     LONG_FROM,
 )
-def test_osmatch_equals_a_plain_reading(source: bytes, subjects: list[bytes], size: int) -> None:
+def test_osmatch_equals_a_simple_reference_implementation(
+    source: bytes, subjects: list[bytes], size: int
+) -> None:
     pattern = MatchPattern(source)
     for subject in subjects:
         fits = plain_patterns.osmatch(source, subject)
@@ -150,7 +152,7 @@ SHARED = st.recursive(
     st.lists(SUBJECTS, max_size=4),
     LONG_FROM,
 )
-def test_pcre2_finds_what_the_shared_part_of_the_language_finds_elsewhere(
+def test_pcre2_agrees_with_another_engine_on_their_common_syntax(
     body: bytes, head: bytes, tail: bytes, subjects: list[bytes], size: int
 ) -> None:
     """Compares PCRE2 with Python's `re` on their common syntax, with positions and captures."""
@@ -173,7 +175,7 @@ def test_pcre2_finds_what_the_shared_part_of_the_language_finds_elsewhere(
 
 
 @pytest.mark.parametrize("source", [rb"\q", rb"(a", rb"a)", rb"(a|b)", rb"((a))"])
-def test_what_does_not_compile_says_so(source: bytes) -> None:
+def test_an_invalid_pattern_raises_an_error(source: bytes) -> None:
     with pytest.raises(BadOsRegex):
         RegexPattern(source)
 
@@ -236,12 +238,12 @@ def test_no_pattern_stalls(pattern: Pattern) -> None:
         assert cost_s(both, 8 * MAX_S) < 8 * MAX_S
 
 
-def test_a_walk_that_goes_back_too_often_is_given_up_and_counted(work_limit: WorkLimit) -> None:
+def test_excessive_backtracking_is_aborted_and_counted(work_limit: WorkLimit) -> None:
     work_limit.end()  # only the bound on bytes may stop these walks, also on a slow machine
     pattern = RegexPattern(rb"a\w+ \d()\d")  # nothing stands in for parentheses side by side
     subject = b"a" * 2_000 + b" x"
     with pytest.raises(SearchGivenUp):
-        osregex.walk(pattern.alternatives[0], subject, captures=False)
+        osregex.match_alternative(pattern.alternatives[0], subject, captures=False)
     assert pattern.test(subject) is False
     assert work_limit.cuts == 1
     assert pattern.test(b"a" * 500 + b" x") is False
@@ -250,7 +252,7 @@ def test_a_walk_that_goes_back_too_often_is_given_up_and_counted(work_limit: Wor
 
 @pytest.mark.parametrize("size", [100, 128, 500, 1_024])
 @pytest.mark.parametrize("source", [rb"\.+a\.+b\.+c", rb"a\w+a\w+a\w+!", rb"a\w+ \d"])
-def test_short_texts_end_soon_as_well(source: bytes, size: int) -> None:
+def test_short_hostile_texts_are_matched_quickly(source: bytes, size: int) -> None:
     for subject in (b"a" * size, b"ab" * (size // 2)):
 
         def both(subject: bytes = subject) -> None:
@@ -260,7 +262,7 @@ def test_short_texts_end_soon_as_well(source: bytes, size: int) -> None:
         assert cost_s(both, 0.5) < 0.5
 
 
-def test_when_its_time_is_over_an_event_has_no_further_long_searches(work_limit: WorkLimit) -> None:
+def test_an_event_past_its_time_limit_runs_no_more_long_searches(work_limit: WorkLimit) -> None:
     several: list[Pattern] = [Pcre2Pattern(rb"x.+y"), RegexPattern(rb"x(\d+)y")]
     subject = b"x" * 1_100 + b"1y"
     assert [pattern.extract(subject) is not None for pattern in several] == [True] * 2
@@ -284,9 +286,7 @@ def test_when_its_time_is_over_an_event_has_no_further_long_searches(work_limit:
         (rb"a\S+\(b", b"a"),
     ],
 )
-def test_a_run_that_gives_its_byte_away_leaves_the_texts_before_the_last_items_sure(
-    source: bytes, text: bytes
-) -> None:
+def test_required_literals_stay_correct_when_a_repetition_backtracks(source: bytes, text: bytes) -> None:
     assert RegexPattern(source).required() == frozenset({text} - {b""})
 
 
@@ -302,4 +302,4 @@ def test_an_anchored_search_of_a_long_text_obeys_the_work_limit(
 
 
 def test_a_capture_that_ends_before_its_start_is_empty() -> None:
-    assert osregex.captures_of(b"abc", [2, 1, 0, 1]) == (b"", b"a")
+    assert osregex.extract_captures(b"abc", [2, 1, 0, 1]) == (b"", b"a")

@@ -40,7 +40,7 @@ SAMPLES: list[tuple[bytes, set[bytes]]] = [
 
 
 @pytest.mark.parametrize(("source", "texts"), SAMPLES)
-def test_samples(source: bytes, texts: set[bytes]) -> None:
+def test_sample_patterns_give_their_required_literals(source: bytes, texts: set[bytes]) -> None:
     assert required_literals(source) == texts
 
 
@@ -79,7 +79,7 @@ patterns = st.recursive(
 
 @settings(max_examples=500, deadline=None)
 @given(patterns, st.text("aAbBfoOx.=(1 ", max_size=14).map(str.encode))
-def test_a_match_holds_one_of_the_texts(source: bytes, subject: bytes) -> None:
+def test_every_match_contains_a_required_literal(source: bytes, subject: bytes) -> None:
     try:
         found = pcre2.compile(source).search(subject)
     except pcre2.LibraryError:

@@ -13,7 +13,7 @@ SOURCES = (rb"(a)|(b)(c)?", rb"(?i)x+(y*)", rb"", rb"()()", rb"^(?:a(z)?)+$", rb
 
 
 @given(st.sampled_from(SOURCES), st.text("abcxyzXY", max_size=6).map(str.encode) | st.binary(max_size=5))
-def test_both_ways_answer_alike(source: bytes, subject: bytes) -> None:
+def test_direct_calls_and_the_python_wrapper_agree(source: bytes, subject: bytes) -> None:
     matcher, layer = Matcher(source), pcre2.compile(source)
     found, plain = matcher.search(subject), layer.search(subject)
     assert matcher.fits(subject) == (plain is not None)
@@ -22,12 +22,12 @@ def test_both_ways_answer_alike(source: bytes, subject: bytes) -> None:
         assert (found.end, tuple(found.groups)) == (plain.end(), plain.groups())
 
 
-def test_the_short_way_is_taken() -> None:
+def test_the_library_is_called_directly_by_default() -> None:
     """A failure here means that the library's inner module changed: searches then use the slower Python layer."""
     assert Matcher(b"a")._code is not None
 
 
-def test_without_the_short_way_the_layer_is_used() -> None:
+def test_the_python_wrapper_is_the_fallback_for_direct_calls() -> None:
     matcher = Matcher(rb"(a)(b)?")
     matcher._code = None
     found = matcher.search(b"xa")
@@ -36,7 +36,7 @@ def test_without_the_short_way_the_layer_is_used() -> None:
     assert matcher.search(b"b") is None
 
 
-def test_errors_are_the_librarys() -> None:
+def test_errors_of_the_library_are_raised() -> None:
     with pytest.raises(pcre2.PatternError):
         Matcher(b"(")
     with pytest.raises(pcre2.LibraryError):

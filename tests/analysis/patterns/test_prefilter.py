@@ -87,7 +87,7 @@ def mangled(logs: list[bytes], dice: random.Random, count: int) -> Iterator[byte
         yield bytes(log)
 
 
-def test_gates_are_numbered_once() -> None:
+def test_equal_literal_sets_share_one_prefilter_number() -> None:
     book = RequiredTexts()
     numbers = [
         book.add(compile_pattern(source, language).required())
@@ -104,7 +104,7 @@ def test_gates_are_numbered_once() -> None:
     assert numbers == [0, 0, NO_PREFILTER, 0, NO_PREFILTER, NO_PREFILTER, 1]
 
 
-def test_open_are_the_gates_of_which_a_text_occurs() -> None:
+def test_a_scan_returns_the_sets_with_a_literal_in_the_log() -> None:
     book = RequiredTexts()
     for texts in ({b"failed"}, {b"root", b"admin"}, {b"x" * 80}, {b"never"}):
         book.add(frozenset(texts))
@@ -116,7 +116,7 @@ def test_open_are_the_gates_of_which_a_text_occurs() -> None:
     assert scanner.failures == 0
 
 
-def test_nothing_to_look_for_is_nothing_found() -> None:
+def test_an_empty_prefilter_finds_nothing() -> None:
     assert Prefilter(()).scanner().scan(b"any") == set()
 
 

@@ -15,7 +15,7 @@ def effort_of(clocks: Clocks) -> WorkLimit:
     return WorkLimit(1.0, clock=lambda: clocks.wall, cpu=lambda: clocks.cpu)
 
 
-def test_time_has_an_end_within_events_only() -> None:
+def test_the_time_limit_applies_only_during_an_event() -> None:
     clocks = Clocks()
     work_limit = effort_of(clocks)
     clocks.wall += 1_000
@@ -28,7 +28,7 @@ def test_time_has_an_end_within_events_only() -> None:
     assert not work_limit.is_spent()
 
 
-def test_a_machine_that_slept_leaves_nothing_out() -> None:
+def test_a_suspended_machine_does_not_use_up_the_time_limit() -> None:
     clocks = Clocks()
     work_limit = effort_of(clocks)
     work_limit.begin()
@@ -42,7 +42,7 @@ def test_a_machine_that_slept_leaves_nothing_out() -> None:
     assert not work_limit.is_spent()
 
 
-def test_cuts_are_counted_for_each_event() -> None:
+def test_aborted_searches_are_counted_per_event() -> None:
     work_limit = effort_of(Clocks())
     work_limit.begin()
     work_limit.cut()

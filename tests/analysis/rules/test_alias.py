@@ -9,7 +9,7 @@ from garrison.analysis.rules.options import bare_address
 from tests.analysis.lab import Lab, child, told
 
 
-def test_rules_below_see_the_first_valid_value_and_a_decoded_value_stays() -> None:
+def test_child_rules_see_the_first_valid_alias_and_decoded_values_stay() -> None:
     lab = Lab(
         child(101, '<alias name="srcip">a, b.c</alias>')
         + child(102, "<srcip>192.0.2.1</srcip>", parent="101")

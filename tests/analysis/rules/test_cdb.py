@@ -31,7 +31,7 @@ from garrison.analysis.rules.cdb import address_keys, read_list
         (b"ke\ry:value", None),
     ],
 )
-def test_lines(line: bytes, pair: tuple[bytes, bytes] | None) -> None:
+def test_a_list_line_is_parsed_into_key_and_value(line: bytes, pair: tuple[bytes, bytes] | None) -> None:
     assert list(read_list(line).items()) == ([pair] if pair else [])
 
 
@@ -39,7 +39,7 @@ def test_the_first_of_equal_keys_counts() -> None:
     assert read_list(b"a:1\nb:2\na:3") == {b"a": b"1", b"b": b"2"}
 
 
-def test_keys_of_addresses() -> None:
+def test_an_address_is_looked_up_by_itself_and_its_prefixes() -> None:
     assert address_keys(b"10.1.2.3") == [b"10.1.2.3", b"10.1.2.", b"10.1.", b"10."]
     assert address_keys(b"::1") == [b"::1"]
     assert address_keys(b"a.") == [b"a.", b"a."]

@@ -48,7 +48,9 @@ def event(value: str = "", at: float = 0.0):  # type: ignore[no-untyped-def]
         ("any", "1.1.1.1", "1" * 60_000),
     ],
 )
-def test_networks(network: str, inside: str, outside: str) -> None:
+def test_a_network_condition_matches_addresses_inside_and_can_be_negated(
+    network: str, inside: str, outside: str
+) -> None:
     test = in_networks(static("srcip"), [read_network(network)], negated=False)
     assert (test(event(inside)), test(event(outside)), test(event())) == (True, False, False)
     inverse = in_networks(static("srcip"), [read_network(network)], negated=True)
@@ -71,7 +73,7 @@ def test_networks(network: str, inside: str, outside: str) -> None:
         "1.1.1.1/a",
     ],
 )
-def test_texts_that_are_no_network(text: str) -> None:
+def test_invalid_networks_are_refused(text: str) -> None:
     with pytest.raises(BadCondition):
         read_network(text)
 
@@ -111,7 +113,7 @@ def at(clock: str, day: int = 0) -> float:
         ("6pm-8 am", "23:00", "18:00 8:00"),
     ],
 )
-def test_times(text: str, yes: str, no: str) -> None:
+def test_a_time_condition_matches_only_inside_its_range(text: str, yes: str, no: str) -> None:
     test = read_time(text)
     assert [clock for clock in yes.split() if not test(event(at=at(clock)))] == []
     assert [clock for clock in no.split() if test(event(at=at(clock)))] == []
@@ -120,7 +122,7 @@ def test_times(text: str, yes: str, no: str) -> None:
 @pytest.mark.parametrize(
     "text", ["", "8", "8-", "-8", "24-1", "1-25", "13 pm-1", "8:5-9", "8-9-10", "a-b", "8-9x", "8!-9"]
 )
-def test_texts_that_are_no_time(text: str) -> None:
+def test_invalid_times_are_refused(text: str) -> None:
     with pytest.raises(BadCondition):
         read_time(text)
 
@@ -145,12 +147,12 @@ def test_weekdays_are_those_of_the_local_clock(text: str, days: list[int]) -> No
 
 
 @pytest.mark.parametrize("text", ["", " ", "!monday", "mond", "mondays", "monday;friday"])
-def test_texts_that_are_no_weekday(text: str) -> None:
+def test_invalid_weekdays_are_refused(text: str) -> None:
     with pytest.raises(BadCondition):
         read_weekdays(text)
 
 
-def test_the_last_time_counts() -> None:
+def test_the_last_time_element_wins() -> None:
     from tests.analysis.lab import AT, child
 
     local = time.localtime(AT)

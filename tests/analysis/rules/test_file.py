@@ -49,7 +49,7 @@ GOOD = "<description>x</description>"
         ('<group name="g,">\n<!-- never closed', "my.xml:2: error: a comment is never closed"),
     ],
 )
-def test_shapes_that_are_refused(text: str, fault: str) -> None:
+def test_an_invalid_file_structure_is_refused_with_an_error(text: str, fault: str) -> None:
     from garrison.analysis.fault_report import DiagnosticReport
     from garrison.analysis.rules.file import read_rule_file
 
@@ -58,7 +58,7 @@ def test_shapes_that_are_refused(text: str, fault: str) -> None:
     assert [str(each)[: len(fault)] for each in report.faults] == [fault]
 
 
-def test_shapes_that_are_taken() -> None:
+def test_a_valid_file_structure_is_accepted() -> None:
     assert told("") == []
     text = f"""\xef\xbb\xbf stray <!-- a --> text
     <var name="TEN">10</var>
@@ -84,12 +84,12 @@ def test_shapes_that_are_taken() -> None:
         ("", "$AB", "$AB", True),
     ],
 )
-def test_variables(variables: str, text: str, log: str, matches: bool) -> None:
+def test_variables_are_substituted_in_rules(variables: str, text: str, log: str, matches: bool) -> None:
     lab = Lab(f'{variables}<group name="g,">{child(101, f"<match>{text}</match>")}</group>')
     assert lab.ids(log) == [101 if matches else 100]
 
 
-def test_unknown_variables_are_told_all_at_once() -> None:
+def test_all_unknown_variables_are_reported_at_once() -> None:
     rules = (
         child(101, "<match>$NO</match>")
         + "\n"
@@ -124,7 +124,7 @@ def test_unknown_variables_are_told_all_at_once() -> None:
         ('id="101" level="5" noalert="yes"', 'warning: rule 101: noalert="yes" has no effect; use 0 or 1'),
     ],
 )
-def test_attributes_that_are_wrong(attributes: str, fault: str) -> None:
+def test_an_invalid_attribute_gives_one_diagnostic(attributes: str, fault: str) -> None:
     lines = told(f"<rule {attributes}><if_sid>100</if_sid>{GOOD}</rule>")
     assert len(lines) == 1 and lines[0].startswith(f"my.xml:1: {fault}"), lines
 
@@ -138,7 +138,7 @@ def test_numbers_are_cut_to_their_digits() -> None:
     assert lab.ids("a") == [101]  # of 00012 four digits are 0001
 
 
-def test_a_rule_needs_a_description_and_anything_at_all() -> None:
+def test_an_empty_rule_or_one_without_description_is_an_error() -> None:
     assert told('<rule id="101" level="5"><match>a</match></rule>') == [
         "my.xml:1: error: rule 101: a rule without a description; add <description>"
     ]
@@ -148,7 +148,7 @@ def test_a_rule_needs_a_description_and_anything_at_all() -> None:
     assert told('<rule id="101" level="5"><if_sid>100</if_sid><description></description></rule>') == []
 
 
-def test_a_broken_file_is_told_once() -> None:
+def test_a_broken_file_is_reported_once() -> None:
     """Rules and decoders of a broken file cause no second fault."""
     broken = BASE.replace("<description>tst</description>", "<description>tst</descr>")
     lines = [str(fault) for fault in faults(child(101, "<decoded_as>tst</decoded_as>"), base=broken)]
@@ -158,7 +158,7 @@ def test_a_broken_file_is_told_once() -> None:
     assert len(lines) == 1 and lines[0].startswith("decoders.xml:2: error: </decode>")
 
 
-def test_children_of_a_broken_decoder_need_no_word_of_their_own() -> None:
+def test_children_of_a_broken_decoder_get_no_extra_diagnostic() -> None:
     decoders = """
 <decoder name="top"><prematch>^\\[</prematch></decoder>
 <decoder name="one"><parent>top</parent><prematch>a</prematch></decoder>
@@ -169,12 +169,12 @@ def test_children_of_a_broken_decoder_need_no_word_of_their_own() -> None:
     assert len(lines) == 2 and "does not compile" in lines[0] and "'nobody'" in lines[1]
 
 
-def test_faults_know_their_column() -> None:
+def test_diagnostics_have_line_and_column() -> None:
     text = '<group name="g,">\n  <rule id="101" level="5">\n    <description>a</description> <nonsense />\n  </rule></group>'
     assert [(fault.line, fault.column) for fault in faults(text)] == [(3, 34)]
 
 
-def test_definitions_are_equal_when_the_texts_say_the_same() -> None:
+def test_rule_definitions_ignore_blank_lines_and_comments() -> None:
     def definition(text: str, root: str = "g,") -> bytes:
         return Lab(text, root=root).program.rules[-1].definition
 

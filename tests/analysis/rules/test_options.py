@@ -39,7 +39,7 @@ NOT = [100]
         ('<location negate="yes">^x$</location>', "x", NOT),
     ],
 )
-def test_patterns(inside: str, log: str, expected: list[int]) -> None:
+def test_pattern_options_select_the_expected_rule(inside: str, log: str, expected: list[int]) -> None:
     assert Lab(child(101, inside)).ids(log) == expected
 
 
@@ -92,7 +92,7 @@ def test_patterns(inside: str, log: str, expected: list[int]) -> None:
         ),
     ],
 )
-def test_fields(inside: str, log: str, expected: list[int]) -> None:
+def test_field_options_select_the_expected_rule(inside: str, log: str, expected: list[int]) -> None:
     assert Lab(child(101, inside)).ids(log) == expected
 
 
@@ -104,18 +104,18 @@ def test_fields(inside: str, log: str, expected: list[int]) -> None:
         ("<decoded_as>oth</decoded_as><decoded_as>tst</decoded_as>", '{"x":"1"}', IS),
     ],
 )
-def test_decoders(inside: str, log: str, expected: list[int]) -> None:
+def test_decoder_options_select_the_expected_rule(inside: str, log: str, expected: list[int]) -> None:
     assert Lab(child(101, inside)).ids(log) == expected
 
 
-def test_size() -> None:
+def test_maxsize_matches_logs_of_at_least_that_size() -> None:
     lab = Lab(child(101, "", 'level="5" maxsize="4"') + child(102, "", 'level="3" maxsize="12345"'))
     assert lab.ids("abc", "abcd") == [100, 101]
     assert lab.id("a" * 1234) == 101  # of 12345 four digits count
 
 
 @pytest.mark.parametrize("kind", ["ids", "level", "group", "matched regex"])
-def test_pieces_of_parents_join(kind: str) -> None:
+def test_repeated_parent_elements_are_concatenated(kind: str) -> None:
     inside = {
         "ids": "<if_sid>10</if_sid><if_sid>0</if_sid>",
         "level": "<if_level>0</if_level><if_level>5</if_level><program_name>tst</program_name>",
@@ -127,7 +127,7 @@ def test_pieces_of_parents_join(kind: str) -> None:
     assert lab.ids("ab", "ab") == ([100, 101] if kind == "matched regex" else [101, 101])
 
 
-def test_levels_join_as_digits() -> None:
+def test_repeated_level_elements_are_concatenated_as_digits() -> None:
     rules = child(101, "<match>a</match>", 'level="12"') + rule(
         102, "<if_level>1</if_level><if_level>2</if_level>"
     )
@@ -167,7 +167,7 @@ LIST = {"etc/lists/l": b'alice:a\nalice:b\n10.1.:net\n"a:b":"v:1"\n bob:x\n#c:\n
         ('field="location" lookup="not_match_key"', "x", NOT),
     ],
 )
-def test_lists(attributes: str, log: str, expected: list[int]) -> None:
+def test_list_lookups_select_the_expected_rule(attributes: str, log: str, expected: list[int]) -> None:
     rules = child(101, f"<list {attributes}>etc/lists/l</list>")
     assert Lab(rules, lists=LIST).ids(log) == expected
 
@@ -197,7 +197,7 @@ def test_a_list_is_named_as_it_is_configured() -> None:
     "different_data different_extra_data different_status different_system_name different_srcgeoip "
     "different_dstgeoip same_field different_field not_same_field global_frequency same_agent not_same_agent".split(),
 )
-def test_spellings_of_likeness(name: str) -> None:
+def test_valid_spellings_of_same_and_different_options_are_accepted(name: str) -> None:
     found = [
         line for line in told(rule(101, f"<if_matched_sid>100</if_matched_sid><{name} />")) if "error" in line
     ]
@@ -209,7 +209,7 @@ def test_spellings_of_likeness(name: str) -> None:
     "SAME_ID Same_url DIFFERENT_SRCIP Not_same_id NOT_SAME_SOURCE_IP different_source_ip not_same_srcip "
     "not_same_dstip same_hostname same_program_name different_URL same_ same_dstuser".split(),
 )
-def test_spellings_that_are_none(name: str) -> None:
+def test_invalid_spellings_of_options_are_unknown_elements(name: str) -> None:
     lines = told(rule(101, f"<if_matched_sid>100</if_matched_sid><{name} />"))
     assert any(f"error: rule 101: unknown element <{name}>" in line for line in lines)
 
@@ -292,20 +292,20 @@ def test_spellings_that_are_none(name: str) -> None:
         ),
     ],
 )
-def test_faults(inside: str, fault: str) -> None:
+def test_an_invalid_option_gives_one_diagnostic(inside: str, fault: str) -> None:
     lines = told(child(101, inside), lists={"l": b""})
     assert len(lines) == 1 and lines[0].startswith(f"my.xml:1: {fault}"), lines
 
 
 @pytest.mark.parametrize("text", ["x", "100|200", "100\n,200", "", " , "])
-def test_ids_that_are_none_leave_the_rule_out(text: str) -> None:
+def test_an_invalid_if_sid_skips_the_rule_with_a_warning(text: str) -> None:
     lines = told(rule(101, f"<if_sid>{text}</if_sid>"))
     assert len(lines) == 1 and "warning: rule 101: <if_sid> is" in lines[0]
     assert Lab(rule(101, f"<if_sid>{text}</if_sid>")).ids("a") == [100]
 
 
 @pytest.mark.parametrize("inside", ["<if_level>high</if_level>", "<if_matched_sid>100, 200</if_matched_sid>"])
-def test_numbers_that_are_none_leave_the_rule_out(inside: str) -> None:
+def test_an_invalid_number_skips_the_rule(inside: str) -> None:
     lines = told(rule(101, inside))
     assert len(lines) == 1 and "the rule is left out" in lines[0]
 
@@ -318,7 +318,7 @@ def test_a_rule_that_is_left_out_is_checked_no_further() -> None:
     ]
 
 
-def test_long_texts_carry_on_in_pieces() -> None:
+def test_concatenated_elements_are_accepted_up_to_the_length_limit() -> None:
     pieces = "<match>" + "a" * 2047 + "</match><match>" + "b" * 2048 + "</match>"
     assert told(child(101, pieces)) == []
     assert any("too long" in line for line in told(child(101, pieces + "<match>c</match>")))
@@ -351,7 +351,9 @@ def test_long_texts_carry_on_in_pieces() -> None:
         ("<mitre></mitre>", None, "<mitre> is empty"),
     ],
 )
-def test_marks(blocks: str, mark: MitreMark | None, warning: str) -> None:
+def test_mitre_elements_are_parsed_and_invalid_ones_warn(
+    blocks: str, mark: MitreMark | None, warning: str
+) -> None:
     lab = Lab(child(101, blocks))
     verdict = lab.analyze("a")
     assert verdict.rule is not None and verdict.rule.mitre == mark
@@ -376,13 +378,15 @@ def test_marks(blocks: str, mark: MitreMark | None, warning: str) -> None:
         (2, "no_counter no_log", (False, False, False)),
     ],
 )
-def test_options(level: int, options: str, expected: tuple[bool, bool, bool]) -> None:
+def test_options_set_the_log_mail_and_counter_flags(
+    level: int, options: str, expected: tuple[bool, bool, bool]
+) -> None:
     inside = "".join(f"<options>{word}</options>" for word in options.split())
     info = Lab(child(101, inside, f'level="{level}"')).analyze("a").rule
     assert info is not None and (info.is_logged, info.is_mailed, info.shows_counter) == expected
 
 
-def test_options_that_only_show() -> None:
+def test_output_options_are_stored_in_the_rule_info() -> None:
     inside = "<options>no_full_log</options><options>no_ar</options><cve>C-</cve><cve>1</cve><info>a</info>"
     inside += '<info type="link">b</info>'
     info = Lab(child(101, inside)).analyze("a").rule
@@ -390,7 +394,7 @@ def test_options_that_only_show() -> None:
     assert (info.cve, info.info) == (b"C-1", b"ab")
 
 
-def test_thresholds_are_those_of_the_load() -> None:
+def test_alert_and_mail_thresholds_are_fixed_at_load_time() -> None:
     lab = Lab(
         child(101, "", 'level="7"'),
         is_log_test=False,
@@ -400,7 +404,7 @@ def test_thresholds_are_those_of_the_load() -> None:
     assert (verdict.is_alert, verdict.is_mailed, verdict.is_recorded) == (False, True, True)
 
 
-def test_groups_join_without_anything_between() -> None:
+def test_groups_are_concatenated_without_a_separator() -> None:
     lab = Lab(child(101, "<group>a,b</group><group>c,\n</group>"), root="x,\n")
     info = lab.analyze("a").rule
     assert info is not None and info.groups == b"x,a,bc,"
@@ -408,7 +412,7 @@ def test_groups_join_without_anything_between() -> None:
     assert plain is not None and plain.groups == b"x,\n"
 
 
-def test_descriptions_lose_one_newline_a_piece() -> None:
+def test_each_description_element_loses_one_newline() -> None:
     text = "<description>line1\n line2\n line3</description><description>\nmore</description>"
     lab = Lab(f'<rule id="101" level="5"><if_sid>100</if_sid>{text}</rule>')
     assert lab.analyze("a").description == b"line1  line2\n line3 more"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from garrison.analysis.rules.throttle import COUNT_FIELD
-from garrison.analysis.state import transferred
+from garrison.analysis.state import transfer_state
 from tests.analysis.lab import Lab, child, told
 
 SERIES = '<throttle timeframe="60" series="s">srcip</throttle>'
@@ -95,7 +95,7 @@ def test_a_rule_that_opens_no_series_only_joins_one() -> None:
 def test_a_series_survives_a_reload_but_not_a_full_table() -> None:
     lab = Lab(RULES)
     lab.analyze(log())
-    lab.analyzer.state = transferred(lab.analyzer.state, lab.program, lab.program, 2_000)
+    lab.analyzer.state = transfer_state(lab.analyzer.state, lab.program, lab.program, 2_000)
     assert alerts(lab, log(), log(address="b"), log()) == [False, True, True]
 
 

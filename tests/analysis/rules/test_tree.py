@@ -34,7 +34,7 @@ def tried(lab: Lab, parent: int) -> list[int]:
     raise AssertionError(parent)
 
 
-def test_siblings_are_sorted_by_level_zero_first() -> None:
+def test_siblings_are_sorted_by_level_with_level_zero_first() -> None:
     levels = {101: 5, 102: 7, 103: 7, 104: 0, 105: 0, 106: 16}
     rules = "".join(child(number, "", f'level="{level}"') for number, level in levels.items())
     rules += child(107, "", 'level="12" accuracy="0"') + child(108, "", 'level="3"')
@@ -49,7 +49,7 @@ def test_an_inaccurate_rule_comes_last_and_keeps_its_level() -> None:
     assert Lab(child(101, "", 'level="0" accuracy="0"')).analyze("a").level == 99
 
 
-def test_the_worked_example() -> None:
+def test_the_specification_example_matches_the_expected_rules() -> None:
     """docs/protocol/rules.md 4: level 0 silences its siblings."""
     rules = (
         child(101, "<match>zzz</match>", 'level="9"')
@@ -61,7 +61,7 @@ def test_the_worked_example() -> None:
     assert not lab.analyze("u=bob").is_alert
 
 
-def test_silent_rules_pass_on_to_their_siblings() -> None:
+def test_noalert_rules_fall_through_to_their_siblings() -> None:
     rules = (
         child(101, "", 'level="9" noalert="1"')
         + child(102, "", 'level="3"')
@@ -74,7 +74,7 @@ def test_silent_rules_pass_on_to_their_siblings() -> None:
     assert Lab("", base=root).ids("a", program="unknown") == [1]
 
 
-def test_parents_by_id() -> None:
+def test_if_sid_attaches_to_known_parents_and_warns_about_missing_ones() -> None:
     lab = Lab(child(101, "<match>a</match>", parent="999, 100"))
     assert lab.ids("a") == [101]
     assert [str(line) for line in lab.program.warnings] == [
@@ -101,19 +101,19 @@ def test_parents_by_id() -> None:
         ),
     ],
 )
-def test_rules_without_a_place_are_left_out(inside: str, said: list[str]) -> None:
+def test_rules_without_a_parent_are_skipped_with_a_warning(inside: str, said: list[str]) -> None:
     lines = told(rule(101, inside))
     assert len(lines) == len(said)
     assert all(f"warning: rule 101: {word}" in line for word, line in zip(said, lines, strict=True)), lines
     assert Lab(rule(101, inside)).ids("a") == [100]
 
 
-def test_what_hangs_below_a_rule_that_is_left_out_is_left_out_without_ado() -> None:
+def test_children_of_a_skipped_rule_are_skipped_without_more_warnings() -> None:
     rules = rule(101, "<if_sid>999</if_sid>") + child(102, "", parent="101") + child(103, "", parent="102")
     assert len(told(rules)) == 1
 
 
-def test_groups_of_parents() -> None:
+def test_if_group_attaches_a_rule_to_earlier_rules_of_that_group() -> None:
     rules = child(101, "<match>x</match><group>Auth,</group>") + rule(
         102, "<if_group>^zz|aut</if_group><match>y</match>"
     )
@@ -123,14 +123,14 @@ def test_groups_of_parents() -> None:
     assert places(Lab(later), 101) == []
 
 
-def test_levels_of_parents() -> None:
+def test_if_level_attaches_a_rule_to_parents_by_level() -> None:
     lab = Lab(rule(101, "<if_level>5</if_level>"))
     assert sorted(places(lab, 101)) == [[1], [1, 100], [1, 200]]  # level 0 counts as 99
     inaccurate = child(102, "", 'level="9" accuracy="0"') + rule(101, "<if_level>6</if_level>")
     assert places(Lab(inaccurate), 101) == [[1]]
 
 
-def test_the_history_may_be_of_another_rule_than_the_place() -> None:
+def test_the_counted_rule_may_differ_from_the_parent() -> None:
     both = rule(
         101,
         "<if_matched_sid>100</if_matched_sid><if_matched_group>g,</if_matched_group>",
@@ -141,14 +141,14 @@ def test_the_history_may_be_of_another_rule_than_the_place() -> None:
     assert lab.ids("a", "a", "a") == [100, 100, 101]
 
 
-def test_a_child_hangs_below_all_places_that_a_search_meets() -> None:
+def test_a_child_is_attached_at_every_position_found_for_its_parent() -> None:
     two = child(101, "", parent="100,200") + child(102, "", parent="101")
     assert sorted(places(Lab(two), 102)) == [[1, 100, 101], [1, 200, 101]]
     twice = child(101, "", parent="100, 100") + child(102, "", parent="101")
     assert (len(places(Lab(twice), 101)), len(places(Lab(twice), 102))) == (2, 1)
 
 
-def test_the_search_leaves_siblings_at_the_first_that_it_meets() -> None:
+def test_the_parent_search_stops_at_the_first_matching_sibling() -> None:
     """Rule 101 is a sibling of 103 and also its child. The search stops at the sibling, so the child is not found."""
     rules = (
         child(103, "<match>c</match>", 'level="3"')
@@ -162,7 +162,7 @@ def test_the_search_leaves_siblings_at_the_first_that_it_meets() -> None:
     assert sorted(places(Lab(before), 102)) == [[1, 100, 101], [1, 100, 103, 101]]
 
 
-def test_duplicates() -> None:
+def test_a_duplicate_rule_id_is_skipped_with_a_warning() -> None:
     rules = child(101, "<match>a</match>") + child(101, "<match>b</match>")
     assert Lab(rules).ids("a", "b") == [101, 100]
     assert told(rules) == [
@@ -172,7 +172,7 @@ def test_duplicates() -> None:
     assert "rule 1: defined twice" in told(rule(1, ""))[0]
 
 
-def test_overwriting_nothing_is_a_new_rule() -> None:
+def test_overwriting_a_missing_rule_adds_it_with_a_warning() -> None:
     rules = child(101, "<match>a</match>", 'level="5" overwrite="yes"')
     assert Lab(rules).ids("a") == [101]
     assert "it overwrites no rule" in told(rules)[0]
@@ -183,7 +183,7 @@ def over(number: int, inside: str, attributes: str = 'level="5"') -> str:
     return rule(number, inside, attributes + ' overwrite="yes"')
 
 
-def test_overwriting_keeps_the_place_and_nothing_else() -> None:
+def test_overwriting_keeps_only_the_position_in_the_tree() -> None:
     rules = (
         child(101, "", 'level="3"')
         + child(102, "<match>b</match>", 'level="7"')
@@ -210,7 +210,7 @@ def test_an_overwritten_level_counts_for_siblings_that_come_later() -> None:
     assert tried(Lab(lower), 100) == [102, 101]
 
 
-def test_overwriting_composites() -> None:
+def test_overwriting_can_add_change_or_remove_correlation() -> None:
     sid = "<if_matched_sid>100</if_matched_sid>"
     simple = child(101, "<match>x</match>") + over(101, sid, 'level="9" frequency="5"')
     lab = Lab(simple)

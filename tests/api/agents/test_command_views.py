@@ -9,7 +9,7 @@ from tests.api.test_nodes import failed, on_node
 from tests.support.api.node import ApiNode
 
 
-def test_no_upgrade_is_promised(tmp_path: Path) -> None:
+def test_every_upgrade_request_fails_with_a_reason(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         furnish(node)
         answer = await node.call("PUT", "/agents/upgrade", {"agents_list": "000,001,009,999"})
@@ -22,7 +22,7 @@ def test_no_upgrade_is_promised(tmp_path: Path) -> None:
     on_node(tmp_path, work)
 
 
-def test_the_figures_of_a_connection(tmp_path: Path) -> None:
+def test_daemon_statistics_of_an_agent_show_its_connection_metrics(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
         furnish(node)
         for agent, code in {"000": 1703, "001": 1707, "009": 1707, "999": 1701}.items():

@@ -17,18 +17,18 @@ from garrison.api.agents.items import (
     FIELDS,
     SHAPE,
     AgentRow,
+    agent_object,
+    count_group_members,
     date_test,
-    getter,
-    item,
+    field_getter,
     manager_row,
-    members_of,
-    read,
+    read_agent_field,
 )
-from garrison.api.http.formats import moment
-from garrison.api.http.listing import ListOptions, dotted, list_page
+from garrison.api.http.formats import format_timestamp
+from garrison.api.http.listing import ListOptions, build_list_page, get_dotted_value
 from garrison.query import list_filter
 from garrison.query.checks import FieldKind
-from garrison.query.evaluator import item_test
+from garrison.query.evaluator import make_item_predicate
 from garrison.query.syntax import DATABASE_LIST
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
@@ -89,18 +89,18 @@ ROWS = PAIRS.map(as_rows)
 
 def ids(rows: IndexRows, **options: Any) -> list[str]:
     """The ids in the list, which must equal those of a plain list of the same rows."""
-    found = list_page(rows, ListOptions(**options), SHAPE, AT)
-    assert found == list_page(list(rows), ListOptions(**options), SHAPE, AT)
+    found = build_list_page(rows, ListOptions(**options), SHAPE, AT)
+    assert found == build_list_page(list(rows), ListOptions(**options), SHAPE, AT)
     return [each["id"] for each in found.items]
 
 
 def plain_texts(row: AgentRow, wanted: str) -> list[str]:
     """The text of every field that a search for `wanted` reads."""
-    shown = item(row)
+    shown = agent_object(row)
     is_dated = "-" in wanted or ":" in wanted
     kinds = FIELDS.items()
     values = [
-        dotted(shown, name)
+        get_dotted_value(shown, name)
         for name, kind in kinds
         if name != "status_code" and (is_dated or kind is not FieldKind.DATE)
     ]
@@ -120,11 +120,11 @@ def test_a_search_finds_agents_that_show_the_text(rows: IndexRows, wanted: str) 
 
 
 @given(ROWS, st.sampled_from(sorted(FIELDS)), st.booleans())
-def test_a_sorted_list_has_everybody_in_order(rows: IndexRows, name: str, is_down: bool) -> None:
+def test_a_sorted_list_has_all_agents_in_order(rows: IndexRows, name: str, is_down: bool) -> None:
     found = ids(rows, sort=f"{'-' if is_down else '+'}{name}")
     assert sorted(found) == [row.agent.id for row in rows]
     by_id = {row.agent.id: row for row in rows}
-    values = [read(by_id[identity], name) for identity in found]
+    values = [read_agent_field(by_id[identity], name) for identity in found]
     known = [value for value in values if value is not None]
     assert (values if is_down else values[::-1])[: len(known)] == (known if is_down else known[::-1])
     if name in ("name", "status", "node_name"):
@@ -132,17 +132,21 @@ def test_a_sorted_list_has_everybody_in_order(rows: IndexRows, name: str, is_dow
 
 
 @given(ROWS, st.sampled_from(["=", "!=", "<", ">"]), st.sampled_from(["0", "000", "3", "004", "99", "x"]))
-def test_a_comparison_of_ids_is_a_cut(rows: IndexRows, op: str, value: str) -> None:
+def test_an_id_comparison_selects_the_same_agents_as_a_plain_filter(
+    rows: IndexRows, op: str, value: str
+) -> None:
     node = list_filter.parse(f"id{op}{value}", DATABASE_LIST)
-    test = item_test(node, list_filter.checks_for(FIELDS, DATABASE_LIST, AT), SHAPE.get)
+    test = make_item_predicate(node, list_filter.make_clause_compiler(FIELDS, DATABASE_LIST, AT), SHAPE.get)
     assert ids(rows, q=f"id{op}{value}") == [row.agent.id for row in rows if test(row)]
 
 
 @given(ROWS, st.sampled_from(["status=active", "group=web", "group!=web", "version=null", "lastKeepAlive>1d",
                               "name~WEB", "os.name!=web", "version>4.9", "status=active,name=web"]))  # fmt: skip
-def test_a_clause_holds_for_each_by_itself(rows: IndexRows, text: str) -> None:
-    test = item_test(
-        list_filter.parse(text, DATABASE_LIST), list_filter.checks_for(FIELDS, DATABASE_LIST, AT), SHAPE.get
+def test_a_query_clause_selects_the_same_agents_as_a_plain_filter(rows: IndexRows, text: str) -> None:
+    test = make_item_predicate(
+        list_filter.parse(text, DATABASE_LIST),
+        list_filter.make_clause_compiler(FIELDS, DATABASE_LIST, AT),
+        SHAPE.get,
     )
     assert ids(rows, q=text) == [row.agent.id for row in rows if test(row)]
 
@@ -153,8 +157,8 @@ def test_a_clause_holds_for_each_by_itself(rows: IndexRows, text: str) -> None:
     st.integers(0, 25),
     st.text("0123456789-:t+", min_size=1, max_size=4),
 )
-def test_a_text_is_in_a_date_as_it_is_written(at: int, begin: int, end: int, other: str) -> None:
-    text = (moment(at) or "").lower()
+def test_a_date_search_matches_the_formatted_date(at: int, begin: int, end: int, other: str) -> None:
+    text = (format_timestamp(at) or "").lower()
     for wanted in (text[begin:end], other):
         if wanted:
             assert date_test(wanted)(at) is (wanted in text)
@@ -162,12 +166,12 @@ def test_a_text_is_in_a_date_as_it_is_written(at: int, begin: int, end: int, oth
 
 @given(ROWS, st.lists(st.sampled_from(sorted(FIELDS)), min_size=1, max_size=3, unique=True))
 def test_a_tally_counts_every_agent_once(rows: IndexRows, names: list[str]) -> None:
-    plain = Counter(tuple(getter(name)(row) for name in names) for row in rows)
+    plain = Counter(tuple(field_getter(name)(row) for name in names) for row in rows)
     assert rows.tally(names) == plain
 
 
 def test_members_are_counted_in_each_group() -> None:
-    assert members_of({(("web", "mail"),): 2, (("web",),): 1, (None,): 5}) == {"mail": 2, "web": 3}
+    assert count_group_members({(("web", "mail"),): 2, (("web",),): 1, (None,): 5}) == {"mail": 2, "web": 3}
 
 
 @given(
@@ -207,4 +211,4 @@ def test_an_agent_that_never_connected_has_few_fields(name: str) -> None:
     _, row = as_rows([(Agent(id="x", name="new", ip="any", key="k"), None)])
     known = {"id": "001", "name": "new", "ip": "any", "registerIP": "any", "status": "never_connected",
              "status_code": 0, "node_name": "unknown", "group_config_status": "not synced"}  # fmt: skip
-    assert read(row, name) == known.get(name)
+    assert read_agent_field(row, name) == known.get(name)

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from garrison.agent.requests import AgentState, AgentView, CollectorStatistics, FileCount
-from garrison.agent.requests import answer as answer_of_agent
+from garrison.agent.requests import answer_request as answer_of_agent
 from garrison.api.agents.statistics import MAX_PAGES, CollectorPages, agent_item
 from garrison.api.http.errors import ApiError
 from garrison.config.model import AgentConfig
@@ -50,7 +50,7 @@ def page(names: tuple[str, ...], **more: bool) -> str:
     return json.dumps({**json.loads(collected(*names)), **more})
 
 
-def test_the_recorded_state_of_an_agent() -> None:
+def test_a_recorded_agent_state_becomes_an_api_item() -> None:
     assert agent_item(recorded()["agent getstate"]) == {
         "status": "connected",
         "last_keepalive": "2026-11-25T04:30:52Z",
@@ -62,7 +62,7 @@ def test_the_recorded_state_of_an_agent() -> None:
     }
 
 
-def test_a_collector_without_numbers_says_so() -> None:
+def test_a_collector_without_statistics_gives_error_1117() -> None:
     with pytest.raises(ApiError, match="Statistics unavailable") as error:
         CollectorPages().receive(recorded()["logcollector getstate"])
     assert error.value.code == 1117

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import socket
 
-from garrison.api.backend.reach_client import reach
-from garrison.core.rpc import plain
+from garrison.api.backend.reach_client import check_reachability
+from garrison.core.rpc import to_json_values
 from tests.support.played import played
 
 
 @played
-async def test_the_state_of_each_port() -> None:
+async def test_ports_are_reported_as_open_or_refused() -> None:
     with socket.create_server(("127.0.0.1", 0)) as open_one, socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         ports = open_one.getsockname()[1], closed.getsockname()[1]
-        found = plain(await reach("127.0.0.1", ports))
+        found = to_json_values(await check_reachability("127.0.0.1", ports))
     assert found == {
         "addresses": ["127.0.0.1"],
         "ports": {str(ports[0]): "open", str(ports[1]): "refused"},
@@ -22,6 +22,6 @@ async def test_the_state_of_each_port() -> None:
 
 
 @played
-async def test_names_that_stand_for_nothing() -> None:
+async def test_an_unresolvable_name_has_no_port_results() -> None:
     for name in ("no.such.name.invalid", "a" * 300, "..", ""):
-        assert (await reach(name, ())).ports == {}
+        assert (await check_reachability(name, ())).ports == {}

@@ -13,8 +13,8 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.api.enrollment.shell import posix, powershell, properties
-from garrison.api.enrollment.steps import OWN_HOME, EnrollmentOptions, port_test, steps
+from garrison.api.enrollment.shell import format_msi_properties, quote_posix, quote_powershell
+from garrison.api.enrollment.steps import OWN_HOME, EnrollmentOptions, build_steps, port_test
 from garrison.config.parse import parse_agent
 
 HOSTILE = "a'b\"c $(id) `id` ; rm -rf / & | > x \\ \n * ~ \u2019; calc \u201b %PATH% ${x} !!"
@@ -39,21 +39,21 @@ def powershell_text(text: str) -> str:
 
 
 def test_a_real_shell_takes_each_value_as_one_word() -> None:
-    assert words_of(f"{posix(HOSTILE)} {posix('')} {posix('-x')}") == [HOSTILE, "", "-x"]
+    assert words_of(f"{quote_posix(HOSTILE)} {quote_posix('')} {quote_posix('-x')}") == [HOSTILE, "", "-x"]
 
 
 @settings(max_examples=40, deadline=None)
 @given(st.lists(TEXTS, min_size=1, max_size=20))
-def test_any_values(values: list[str]) -> None:
-    assert words_of(" ".join(map(posix, values))) == values
-    assert [powershell_text(powershell(value)) for value in values] == values
+def test_any_value_survives_posix_and_powershell_quoting(values: list[str]) -> None:
+    assert words_of(" ".join(map(quote_posix, values))) == values
+    assert [powershell_text(quote_powershell(value)) for value in values] == values
 
 
 def test_the_password_reaches_the_package_as_it_is() -> None:
     order = EnrollmentOptions(
         system="deb", address="192.0.2.1", group="web", name="web-1", password=HOSTILE, agent_port=2514
     )
-    install, start = steps("package", order)
+    install, start = build_steps("package", order)
     assert install.shell == "sh" and "systemctl" in start.text
     told = subprocess.run(
         [
@@ -75,14 +75,14 @@ def test_the_password_reaches_the_package_as_it_is() -> None:
     }
 
 
-def test_an_agent_gets_every_address_in_the_order_of_the_order(tmp_path: Path) -> None:
+def test_an_agent_gets_every_address_in_the_requested_order(tmp_path: Path) -> None:
     addresses = ("siem.example", "192.0.2.1", "2001:db8::2")
 
     def text_for(system: str, way: str = "package") -> str:
         order = EnrollmentOptions(
             system=system, address=addresses[0], fallbacks=addresses[1:], agent_port=2514
         )
-        return steps(way, order)[0].text
+        return build_steps(way, order)[0].text
 
     assert "WAZUH_MANAGER='siem.example,192.0.2.1,2001:db8::2' " in text_for("deb")
     assert 'WAZUH_MANAGER="siem.example,192.0.2.1,2001:db8::2" ' in text_for("windows")
@@ -100,7 +100,7 @@ PEM = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n" * 2
 def test_the_certificates_are_there_before_the_agent_enrolls(tmp_path: Path) -> None:
     def made(system: str, way: str = "package") -> dict[str, str]:
         order = EnrollmentOptions(system=system, address="m", trusted=PEM)
-        return {step.what: step.text for step in steps(way, order)}
+        return {step.what: step.text for step in build_steps(way, order)}
 
     stock = made("deb")
     assert list(stock) == ["install", "trust", "start"]
@@ -130,7 +130,7 @@ def test_the_certificates_are_there_before_the_agent_enrolls(tmp_path: Path) -> 
 
 def test_the_file_for_macos_is_quoted_for_both_shells() -> None:
     order = EnrollmentOptions(system="macos", address="m", password=HOSTILE)
-    line = steps("package", order)[0].text.partition(" > /tmp/wazuh_envs")[0]
+    line = build_steps("package", order)[0].text.partition(" > /tmp/wazuh_envs")[0]
     script = f'eval "$({line})"; printf %s "$WAZUH_REGISTRATION_PASSWORD"'
     done = subprocess.run(["sh", "-c", script], capture_output=True, timeout=60, check=True)
     assert done.stdout.decode() == HOSTILE
@@ -138,26 +138,26 @@ def test_the_file_for_macos_is_quoted_for_both_shells() -> None:
 
 def test_windows_gets_one_command_line() -> None:
     order = EnrollmentOptions(system="windows", address="m.example", password='it\'s "so"')
-    install, start = steps("package", order)
+    install, start = build_steps("package", order)
     line = powershell_text(install.text.partition("-ArgumentList ")[2])
     assert line.endswith('/q WAZUH_MANAGER="m.example" WAZUH_REGISTRATION_PASSWORD="it\'s ""so"""')
-    assert properties([("A", "b c")]) == 'A="b c"' and start.shell == "powershell"
+    assert format_msi_properties([("A", "b c")]) == 'A="b c"' and start.shell == "powershell"
 
 
 @pytest.mark.parametrize("system", ["deb", "rpm", "macos"])
-def test_our_own_agent_and_a_key(system: str) -> None:
+def test_the_commands_for_our_agent_install_its_key(system: str) -> None:
     order = EnrollmentOptions(
         system=system, address="2001:db8::1", name="x", group="web,db", password="p w", key="001 x any k"
     )
-    key = steps("key", order)[0].text
+    key = build_steps("key", order)[0].text
     assert "'001 x any k' | sudo tee /" in key and "client.keys" in key
 
 
-def test_a_container_gets_one_file_that_says_all(tmp_path: Path) -> None:
+def test_a_container_gets_one_complete_compose_file(tmp_path: Path) -> None:
     order = EnrollmentOptions(
         system="container", address="m.example", group="web", name="web-1", password=HOSTILE
     )
-    install, start = steps("package", order)
+    install, start = build_steps("package", order)
     subprocess.run(["sh", "-c", install.text], cwd=tmp_path, timeout=60, check=True)
     text = (tmp_path / "compose.yaml").read_text()
     found = yaml.safe_load(text)
@@ -166,13 +166,13 @@ def test_a_container_gets_one_file_that_says_all(tmp_path: Path) -> None:
     assert agent["environment"]["WAZUH_REGISTRATION_PASSWORD"].replace("$$", "$") == HOSTILE
     config = parse_agent(found["configs"]["agent"]["content"], "ossec.conf").config
     assert config.client.servers[0].address == "m.example"
-    bare = steps("package", EnrollmentOptions(system="container", address="m"))[0].text
+    bare = build_steps("package", EnrollmentOptions(system="container", address="m"))[0].text
     assert "uts: host" in bare and "agent_name" not in bare
-    key = steps("key", EnrollmentOptions(system="container", address="m", key="001 x any k"))[0].text
+    key = build_steps("key", EnrollmentOptions(system="container", address="m", key="001 x any k"))[0].text
     assert "'001 x any k' | sudo docker compose exec" in key
 
 
-def test_a_host_says_which_ports_it_reaches() -> None:
+def test_the_check_command_reports_reachable_ports() -> None:
     with socket.create_server(("127.0.0.1", 0)) as open_one, socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         ports = open_one.getsockname()[1], closed.getsockname()[1]
@@ -200,7 +200,7 @@ def test_our_agent_gets_the_home_of_its_service_which_starts_at_boot(tmp_path: P
         group="web,db",
         password="it's $so",
     )
-    _, enroll, start = steps("garrison", order)
+    _, enroll, start = build_steps("garrison", order)
     unit = (Path(__file__).parents[3] / "deploy/systemd/garrison-agent.service").read_text()
     assert (
         f" agent --home {OWN_HOME}\n" in unit and start.text == "sudo systemctl enable --now garrison-agent"

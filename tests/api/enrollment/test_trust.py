@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from garrison.api.enrollment.trust import EnrollmentTrust, trust
+from garrison.api.enrollment.trust import EnrollmentTrust, collect_trusted_certificates
 from garrison.api.rpc import CertificateCheck
 from garrison.coordination.identity.node_info import NodeInfo
 
@@ -27,25 +27,37 @@ SHARED: dict[str, Any] = {
 }
 
 
-def test_a_node_s_own_address_leads_to_it_alone() -> None:
-    assert trust(NODES, ["192.0.2.1"], OWN).certificates == A
-    assert trust(NODES, ["192.0.2.1"], {"n1": OWN["n1"]}).certificates == A
+def test_the_address_of_one_node_needs_only_its_certificate() -> None:
+    assert collect_trusted_certificates(NODES, ["192.0.2.1"], OWN).certificates == A
+    assert collect_trusted_certificates(NODES, ["192.0.2.1"], {"n1": OWN["n1"]}).certificates == A
 
 
 def test_several_addresses_need_the_certificates_of_all() -> None:
-    assert trust(NODES, ["192.0.2.1", "192.0.2.2", "192.0.2.3"], OWN).certificates == A + B
-    assert trust(NODES, ["siem.example.org", "192.0.2.1", "192.0.2.2"], SHARED).certificates == A
+    assert (
+        collect_trusted_certificates(NODES, ["192.0.2.1", "192.0.2.2", "192.0.2.3"], OWN).certificates
+        == A + B
+    )
+    assert (
+        collect_trusted_certificates(
+            NODES, ["siem.example.org", "192.0.2.1", "192.0.2.2"], SHARED
+        ).certificates
+        == A
+    )
 
 
-def test_a_balancer_may_lead_to_any_node() -> None:
+def test_a_balancer_address_must_be_in_the_certificate_of_every_node() -> None:
     answers = {"n1": SHARED["n1"], "n2": OWN["n2"]}
-    found = trust(NODES, ["siem.example.org"], answers)
+    found = collect_trusted_certificates(NODES, ["siem.example.org"], answers)
     assert found == EnrollmentTrust(reason="unnamed", node="n2", address="siem.example.org")
     assert "node n2" in found.reason_text() and "does not name siem.example.org" in found.reason_text()
 
 
-def test_no_node_enrolls() -> None:
-    assert trust(NODES, ["192.0.2.3"], {}) == trust([], ["siem"], {}) == EnrollmentTrust(reason="nobody")
+def test_no_certificates_are_trusted_if_no_node_enrolls_agents() -> None:
+    assert (
+        collect_trusted_certificates(NODES, ["192.0.2.3"], {})
+        == collect_trusted_certificates([], ["siem"], {})
+        == EnrollmentTrust(reason="nobody")
+    )
 
 
 @pytest.mark.parametrize(
@@ -61,4 +73,4 @@ def test_no_node_enrolls() -> None:
     ],
 )
 def test_an_answer_without_certificates_is_refused(answer: Any, reason: str) -> None:
-    assert trust(NODES, ["192.0.2.1"], {"n1": answer}).reason == reason
+    assert collect_trusted_certificates(NODES, ["192.0.2.1"], {"n1": answer}).reason == reason

@@ -25,7 +25,7 @@ def replay(api: HostApi, name: str, *, without: str) -> None:
 
 
 @played
-async def test_the_inventory_of_a_stock_agent(tmp_path: Path) -> None:
+async def test_the_inventory_of_a_stock_agent_is_listed_in_the_stock_format(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         replay(api, "inventory-samples", without="DELETED")
         names = "os hardware packages processes ports netaddr users browser_extensions".split()
@@ -58,7 +58,7 @@ async def test_every_field_can_be_selected_sorted_and_queried(tmp_path: Path) ->
 
 
 @played
-async def test_options_of_lists(tmp_path: Path) -> None:
+async def test_lists_support_filters_sorting_queries_and_search(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         assert await api.lines(FLEET, "agent_id size", name="OpenSSL", sort="-size") == [
             "003 15",
@@ -101,7 +101,7 @@ async def test_options_of_lists(tmp_path: Path) -> None:
 
 
 @played
-async def test_time(tmp_path: Path) -> None:
+async def test_as_of_and_changes_since_return_past_states_and_changes(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         assert await api.lines("/syscheck/001", "size changes", as_of=day(4)) == ["10 1"]
         assert await api.lines("/syscheck/001", "size change", changes_since=day(4)) == ["20 changed"]
@@ -116,7 +116,7 @@ async def test_time(tmp_path: Path) -> None:
 
 
 @played
-async def test_files_and_the_registry(tmp_path: Path) -> None:
+async def test_files_and_registry_entries_are_listed_and_filtered(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         key, rights = {"path": "HKEY_LOCAL_MACHINE\\Run", "arch": "[x64]"}, {"S-1-5-18": {"name": "SYSTEM"}}
         api.store.put(2, tables.REGISTRY_KEYS, **key, perm=rights, mtime=300)
@@ -135,7 +135,7 @@ async def test_files_and_the_registry(tmp_path: Path) -> None:
 
 
 @played
-async def test_assessment(tmp_path: Path) -> None:
+async def test_assessment_policies_and_checks_are_listed(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         for policy in "ab":
             api.store.put(

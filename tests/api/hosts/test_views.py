@@ -19,7 +19,7 @@ from garrison.hosts.queries import rows as rows_load
 from garrison.hosts.queries.kinds import KINDS
 from garrison.hosts.queries.match import VersionBound
 from garrison.hosts.reader import HostReader
-from garrison.hosts.schema import SUSPECT, agent_number, moment_of
+from garrison.hosts.schema import SUSPECT, agent_number, to_timestamp_us
 from garrison.hosts.tables import FILES, NETWORK_ADDRESS, PACKAGES, PORTS, TABLES
 from tests.api.hosts.lab import DEB, TCP, HostApi, day, host_api
 from tests.hosts.lab import damage_table, line
@@ -43,7 +43,7 @@ HOSTS = "/x/v1/hosts"
         "deb ? < 1",
     ],
 )
-def test_versions(text: str) -> None:
+def test_a_version_bound_accepts_matching_installed_versions(text: str) -> None:
     package_format, installed, *bound = text.split()
     assert VersionBound(*bound).holds(package_format, installed)
 
@@ -93,7 +93,9 @@ async def test_rare_values_count_hosts_and_not_rows(tmp_path: Path, monkeypatch:
 
 
 @played
-async def test_changes_and_differences(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_changes_and_diffs_are_listed_for_a_time_range(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async with host_api(tmp_path) as api:
         changes, diff = f"{HOSTS}/001/changes", f"{HOSTS}/001/diff"
         assert await api.lines(changes, "change name", from_=day(2)) == [
@@ -123,7 +125,7 @@ async def test_changes_and_differences(tmp_path: Path, monkeypatch: pytest.Monke
 
 
 @played
-async def test_a_first_scan_is_no_change_but_a_short_visit_is(tmp_path: Path) -> None:
+async def test_a_first_scan_is_no_change_but_a_short_lived_item_is(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         data = {"index": "/a", "attributes": {"type": "file", "size": 1, "checksum": "a" * 40}}
         api.store.send(4, line("5:fim_file", component="fim_file", type="state", data=data))
@@ -136,20 +138,20 @@ async def test_a_first_scan_is_no_change_but_a_short_visit_is(tmp_path: Path) ->
 
 
 @played
-async def test_a_host_at_a_moment(tmp_path: Path) -> None:
+async def test_a_host_snapshot_shows_its_items_at_a_given_time(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         found = await api.data(f"{HOSTS}/001/moment", at="2025-03-05T08:30:00.000+0000")
         assert [found[name]["total"] for name in ("processes", "ports", "users", "files")] == [3, 2, 1, 1]
         assert found["processes"]["items"][0] == {"name": "nc", "pid": "99", "since": day(5).isoformat()}
         summary = await api.data(f"{HOSTS}/001", as_of=day(2))
         assert (summary["os"]["hostname"], summary["hardware"], summary["counts"]["users"]) == ("h1", None, 1)
-        api.store.db.execute("UPDATE progress SET kept_since = ?", (moment_of(day(4)),))
+        api.store.db.execute("UPDATE progress SET kept_since = ?", (to_timestamp_us(day(4)),))
         assert await api.error(f"{HOSTS}/001", as_of=day(2)) == 1412
         assert not (await api.data(f"{HOSTS}/001/changes", from_=day(2)))["is_complete"]
 
 
 @played
-async def test_rights_hold_for_each_agent_and_kind(tmp_path: Path) -> None:
+async def test_rights_are_enforced_for_each_agent_and_kind(tmp_path: Path) -> None:
     async with host_api(tmp_path) as api:
         policy = {"actions": ["syscollector:read"], "resources": ["agent:group:blue"], "effect": "allow"}
         token = await api.node.user_with("blue", policy)
@@ -171,7 +173,9 @@ async def test_rights_hold_for_each_agent_and_kind(tmp_path: Path) -> None:
 
 
 @played
-async def test_limits_of_size_and_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_query_beyond_the_size_or_time_limit_is_refused(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     began, interrupted = threading.Event(), threading.Event()
 
     def count_for_long(hosts: HostReader) -> None:

@@ -23,7 +23,7 @@ from tests.support.api.port import ADDRESS, own, served
 from tests.support.wait import until
 
 
-def test_a_call_over_tls(tmp_path: Path) -> None:
+def test_a_call_over_tls_succeeds_with_the_expected_headers(tmp_path: Path) -> None:
     async def work() -> None:
         async with served(tmp_path, own()) as (node, server, url):
             folder = tmp_path / "api/configuration/ssl"
@@ -123,7 +123,7 @@ def test_silent_and_slow_peers_lose_their_connection_and_others_are_served(
     asyncio.run(work())
 
 
-def test_one_address_does_not_take_all_places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_address_cannot_take_all_connections(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(web_port, "MAX_PER_ADDRESS", 3)
 
     async def work() -> None:
@@ -201,7 +201,7 @@ def test_broken_tls_is_reported_at_once(tmp_path: Path) -> None:
     asyncio.run(work())
 
 
-def test_all_faults_of_the_settings_are_reported_at_once() -> None:
+def test_all_errors_of_the_settings_are_reported_at_once() -> None:
     with pytest.raises(ConfigError) as error:
         settings_of(
             port=99999, hots="x", https={"key": "../server.key"}, access={"max_login_attempts": "many"}
@@ -215,7 +215,7 @@ def test_all_faults_of_the_settings_are_reported_at_once() -> None:
 STREAM = "/x/v1/alerts/stream"
 
 
-def test_a_closed_stream_keeps_nothing(tmp_path: Path) -> None:
+def test_a_closed_stream_releases_its_listener(tmp_path: Path) -> None:
     async def work() -> None:
         async with served(tmp_path, own(https={"enabled": False})) as (node, _, url):
             headers = {"Authorization": f"Bearer {node.token}"}

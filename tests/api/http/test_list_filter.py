@@ -9,12 +9,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.api.http.errors import translated
-from garrison.api.http.listing import ListOptions, ListShape, matching
+from garrison.api.http.errors import to_api_error
+from garrison.api.http.listing import ListOptions, ListShape, filter_by_query_and_search
 from garrison.core.errors import Refused
 from garrison.query import list_filter
 from garrison.query.checks import FieldKind
-from garrison.query.evaluator import item_test
+from garrison.query.evaluator import make_item_predicate
 from garrison.query.syntax import (
     ARRAY_LIST,
     DATABASE_LIST,
@@ -50,8 +50,8 @@ def asked(text: str, item: dict[str, Any] = ITEM, *, is_database: bool = True) -
 
 
 def matches(node: Condition, item: dict[str, Any], dialect: Dialect) -> bool:
-    return item_test(
-        node, list_filter.checks_for(FIELDS, dialect, AT), lambda name: lambda row: row.get(name)
+    return make_item_predicate(
+        node, list_filter.make_clause_compiler(FIELDS, dialect, AT), lambda name: lambda row: row.get(name)
     )(item)
 
 
@@ -88,7 +88,7 @@ def matches(node: Condition, item: dict[str, Any], dialect: Dialect) -> bool:
         ("name='; DROP TABLE agents;--", None),
     ],
 )
-def test_database_lists(text: str, wanted: bool | None) -> None:
+def test_queries_on_database_lists_match_or_give_error_1407(text: str, wanted: bool | None) -> None:
     if wanted is None:
         with pytest.raises(Refused) as error:
             asked(text)
@@ -97,7 +97,7 @@ def test_database_lists(text: str, wanted: bool | None) -> None:
         assert asked(text) is wanted
 
 
-def test_null_values() -> None:
+def test_a_missing_field_equals_null_and_fails_other_comparisons() -> None:
     bare = {"id": "009"}
     assert asked("name=null", bare) and asked("group=null", bare)
     assert not asked("name!=x", bare) and not asked("group!=x", bare) and not asked("version<9.9.9", bare)
@@ -116,7 +116,7 @@ def test_null_values() -> None:
         ("name~xx,id=004", True),
     ],
 )
-def test_array_lists(text: str, wanted: bool) -> None:
+def test_queries_on_array_lists_match_the_expected_rows(text: str, wanted: bool) -> None:
     assert asked(text, is_database=False) is wanted
 
 
@@ -153,10 +153,10 @@ def test_array_lists(text: str, wanted: bool) -> None:
         ("name space=x", True, 1407),
     ],
 )
-def test_errors(text: str, is_database: bool, code: int) -> None:
+def test_an_invalid_query_gives_status_400_with_its_code(text: str, is_database: bool, code: int) -> None:
     with pytest.raises(Refused) as error:
         asked(text, is_database=is_database)
-    assert (translated(error.value).status, error.value.code) == (400, code)
+    assert (to_api_error(error.value).status, error.value.code) == (400, code)
 
 
 names = st.sampled_from(sorted(FIELDS))
@@ -174,7 +174,7 @@ def test_the_shortcut_for_ordered_ids_agrees_with_the_evaluator(ids: set[int], o
     shape: ListShape[dict[str, Any]] = ListShape(
         fields=FIELDS, read=dict.get, build=dict, ident="id", is_database=True
     )
-    assert list(matching(items, ListOptions(q=text), shape, AT)) == [
+    assert list(filter_by_query_and_search(items, ListOptions(q=text), shape, AT)) == [
         item for item in items if asked(text, item)
     ]
 
@@ -197,7 +197,7 @@ def written(node: Condition) -> str:
 
 
 @given(trees)
-def test_written_queries_are_read_back(node: Condition) -> None:
+def test_formatted_queries_round_trip(node: Condition) -> None:
     assert list_filter.parse(written(node), DATABASE_LIST) == node
 
 
@@ -243,4 +243,4 @@ def test_any_text_is_a_query_or_an_error(text: str, is_database: bool) -> None:
     try:
         asked(text, is_database=is_database)
     except Refused as error:
-        assert translated(error).status == 400
+        assert to_api_error(error).status == 400

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.api.http.errors import ApiError
-from garrison.api.http.listing import ListOptions, ListPage, list_page, shape_of
+from garrison.api.http.listing import ListOptions, ListPage, build_list_page, build_list_shape
 from garrison.core.errors import Refused
 
 AT = datetime(2026, 3, 10, tzinfo=UTC)
@@ -19,37 +19,37 @@ ROWS: list[dict[str, Any]] = [
     {"name": "mail", "count": 9, "os": {"name": "windows"}},
     {"name": "Default", "count": 9, "os": {"name": "debian"}},
 ]
-SHAPE = shape_of(["name", "os.name"], ident="name", order="name", numbers=["count"])
+SHAPE = build_list_shape(["name", "os.name"], ident="name", order="name", numbers=["count"])
 
 
 def page(**options: Any) -> ListPage:
-    return list_page(ROWS, ListOptions(**options), SHAPE, AT)
+    return build_list_page(ROWS, ListOptions(**options), SHAPE, AT)
 
 
 def names(found: ListPage) -> list[str]:
     return [item["name"] for item in found.items]
 
 
-def test_sorting() -> None:
+def test_rows_are_sorted_by_the_given_fields_and_directions() -> None:
     assert names(page()) == ["Default", "mail", "web"]
     assert names(page(sort="-name")) == ["web", "mail", "Default"]
     assert names(page(sort="+count,name")) == ["Default", "mail", "web"]
     assert names(page(sort="os.name,count")) == ["Default", "web", "mail"]
 
 
-def test_paging() -> None:
+def test_offset_and_limit_select_a_page_and_keep_the_total() -> None:
     assert (names(page(offset=1, limit=1)), page(offset=1, limit=1).total) == (["mail"], 3)
     assert page(offset=10) == ListPage([], 3)
     assert page(offset=1 << 64) == ListPage([], 3)
 
 
-def test_searching() -> None:
+def test_search_ignores_case_and_can_be_negated() -> None:
     assert names(page(search="DEBIAN")) == ["Default", "web"]
     assert names(page(search="-debian")) == ["mail"]
     assert page(search="'; DROP TABLE").items == []
 
 
-def test_selecting() -> None:
+def test_select_returns_only_the_named_fields() -> None:
     assert page(select=("os.name",), limit=1).items == [{"name": "Default", "os": {"name": "debian"}}]
     assert page(select=("os",), limit=1).items == [{"name": "Default", "os": {"name": "debian"}}]
     assert page(select=("os.name",), distinct=True).items == [
@@ -61,19 +61,19 @@ def test_selecting() -> None:
 @pytest.mark.parametrize(
     ("options", "code"), [({"sort": "age"}, 1403), ({"select": ("age",)}, 1724), ({"q": "age=3"}, 1408)]
 )
-def test_unknown_fields(options: dict[str, Any], code: int) -> None:
+def test_an_unknown_field_is_refused_with_its_code(options: dict[str, Any], code: int) -> None:
     with pytest.raises((ApiError, Refused)) as error:
         page(**options)
     assert error.value.code == code
     with pytest.raises((ApiError, Refused)):
-        list_page([], ListOptions(**options), SHAPE, AT)
+        build_list_page([], ListOptions(**options), SHAPE, AT)
 
 
 @given(st.integers(0, 50), st.integers(1, 50), st.integers(0, 40))
 def test_pages_cover_the_list_once(offset: int, limit: int, size: int) -> None:
     rows = [{"name": f"{number:03}"} for number in range(size)]
-    shape = shape_of(["name"], order="name")
+    shape = build_list_shape(["name"], order="name")
     found: list[Any] = []
     for begin in range(offset, size, limit):
-        found += list_page(rows, ListOptions(offset=begin, limit=limit), shape, AT).items
+        found += build_list_page(rows, ListOptions(offset=begin, limit=limit), shape, AT).items
     assert found == rows[offset:]

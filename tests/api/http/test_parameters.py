@@ -13,26 +13,28 @@ from garrison.api.http.parameters import (
     WAIT,
     BodyMember,
     Parameter,
-    list_options,
-    listing,
-    parsed_body,
-    parsed_query,
+    list_parameters,
+    parse_body,
+    parse_list_options,
+    parse_query_parameters,
 )
 
 IDS = Parameter(name="agents_list", form=formats.AGENT_ID, is_list=True)
 STATUS = Parameter(name="status", choices=("active", "disconnected"), is_list=True)
-ALL = (PRETTY, WAIT, IDS, STATUS, *listing())
+ALL = (PRETTY, WAIT, IDS, STATUS, *list_parameters())
 
 
-def test_defaults_and_values() -> None:
-    values = parsed_query(ALL, [("agents_list", "001,002"), ("PRETTY".lower(), "True"), ("Status", "ACTIVE")])
+def test_parameters_are_parsed_and_missing_ones_get_defaults() -> None:
+    values = parse_query_parameters(
+        ALL, [("agents_list", "001,002"), ("PRETTY".lower(), "True"), ("Status", "ACTIVE")]
+    )
     assert values["agents_list"] == ("001", "002") and values["pretty"] is True
     assert values["status"] == ("active",) and values["limit"] == 500
-    assert list_options(values).limit == 500
+    assert parse_list_options(values).limit == 500
 
 
 def test_a_list_may_be_given_as_repeated_names() -> None:
-    assert parsed_query(ALL, [("agents_list", "001"), ("agents_list", "002")])["agents_list"] == (
+    assert parse_query_parameters(ALL, [("agents_list", "001"), ("agents_list", "002")])["agents_list"] == (
         "001",
         "002",
     )
@@ -63,21 +65,23 @@ def test_a_list_may_be_given_as_repeated_names() -> None:
         ("q", "a=\0"),
     ],
 )
-def test_refused(name: str, value: str) -> None:
+def test_an_invalid_parameter_gives_status_400_with_its_name(name: str, value: str) -> None:
     with pytest.raises(ApiError) as error:
-        parsed_query(ALL, [(name, value)])
+        parse_query_parameters(ALL, [(name, value)])
     assert (error.value.status, error.value.code) == (400, 0) and name in error.value.detail
     assert "error" not in error.value.body()
 
 
-def test_given_twice_missing_and_lenient() -> None:
-    assert parsed_query(ALL, [("limit", "2"), ("limit", "2")])["limit"] == 2
+def test_conflicting_or_missing_parameters_fail_and_lenient_forms_pass() -> None:
+    assert parse_query_parameters(ALL, [("limit", "2"), ("limit", "2")])["limit"] == 2
     with pytest.raises(ApiError, match="several values"):
-        parsed_query(ALL, [("limit", "1"), ("limit", "2")])
+        parse_query_parameters(ALL, [("limit", "1"), ("limit", "2")])
     with pytest.raises(ApiError, match="missing"):
-        parsed_query([Parameter(name="agents_list", form=formats.AGENT_ID, required=True)], [])
+        parse_query_parameters([Parameter(name="agents_list", form=formats.AGENT_ID, required=True)], [])
     lenient = frozenset({"unknown-query", "list-repr"})
-    assert parsed_query(ALL, [("x", "y"), ("agents_list", "['001', '002']")], lenient)["agents_list"] == (
+    assert parse_query_parameters(ALL, [("x", "y"), ("agents_list", "['001', '002']")], lenient)[
+        "agents_list"
+    ] == (
         "001",
         "002",
     )
@@ -100,7 +104,9 @@ def test_given_twice_missing_and_lenient() -> None:
         (formats.PATH, ["/var/log/x", "C:\\a b"], ["/a/../b", "a;b", "a$b"]),
     ],
 )
-def test_forms(form: formats.ValueFormat, good: list[str], bad: list[str]) -> None:
+def test_each_format_accepts_valid_and_refuses_invalid_values(
+    form: formats.ValueFormat, good: list[str], bad: list[str]
+) -> None:
     assert all(form.fits(each) for each in good) and not any(form.fits(each) for each in bad)
 
 
@@ -113,13 +119,13 @@ def test_no_name_of_a_file_leaves_its_folder(text: str) -> None:
         assert ".." not in text and text.startswith(("etc/", "ruleset/"))
 
 
-def test_bodies() -> None:
+def test_a_body_is_validated_against_its_declared_members() -> None:
     members = [
         BodyMember(name="name", required=True, maximum=5),
         BodyMember(name="force", kind="object"),
         BodyMember(name="n", kind="integer"),
     ]
-    assert parsed_body(members, {"name": "web"}) == {"name": "web"}
+    assert parse_body(members, {"name": "web"}) == {"name": "web"}
     for wrong in (
         [],
         None,
@@ -130,5 +136,5 @@ def test_bodies() -> None:
         {"name": "a", "n": True},
     ):
         with pytest.raises(ApiError):
-            parsed_body(members, wrong)
-    assert parsed_body(members, {"name": "a", "x": 1}, is_open=True) == {"name": "a"}
+            parse_body(members, wrong)
+    assert parse_body(members, {"name": "a", "x": 1}, is_open=True) == {"name": "a"}

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from garrison.api.nodes.metrics import Metric, encode_metrics, histogram
+from garrison.api.nodes.metrics import Metric, encode_metrics, histogram_metric
 from garrison.core.tally import BOUNDS_S
 from tests.support.api.node import api_node
 from tests.support.dashboard import asked_series, given_series, queries
@@ -70,8 +70,8 @@ def _is_right(text: str) -> None:
     assert len(queries()) > 20 and asked_series() <= given_series(text)
 
 
-def test_a_histogram_adds_up() -> None:
-    found = histogram("x", "y", (0.1, 2.0), [1, 0, 2], 7.5)
+def test_histogram_buckets_are_cumulative() -> None:
+    found = histogram_metric("x", "y", (0.1, 2.0), [1, 0, 2], 7.5)
     assert isinstance(found, Metric) and encode_metrics([found]).decode().splitlines()[1:] == [
         "# TYPE x histogram",
         'x_bucket{le="0.1"} 1.0',

@@ -14,7 +14,7 @@ from garrison.access.rights_table import ACTIONS, NONE
 from garrison.api.http.routes import Call, Route
 from garrison.api.route_table import all_routes
 from garrison.api.security.accounts import Caller
-from garrison.api.security.declared_rights import UNKNOWN_NODE, answering_node, require_declared_rights
+from garrison.api.security.declared_rights import UNKNOWN_NODE, find_answering_node, require_declared_rights
 from garrison.core.errors import Refused
 from tests.api.lab import furnish
 from tests.support.api.node import api_node
@@ -32,7 +32,7 @@ def allow(action: str, *resources: str) -> Policy:
     return Policy(id=1, name="p", actions=(action,), resources=resources, effect="allow")
 
 
-def test_every_route_with_a_named_thing_refuses_a_right_on_another_one(tmp_path: Path) -> None:
+def test_every_route_with_a_named_resource_refuses_a_right_on_another_one(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             furnish(node)
@@ -67,7 +67,7 @@ def test_the_answering_node_is_named_to_callers_that_may_see_it(tmp_path: Path) 
         async with api_node(tmp_path) as node:
             api, routes = node.application.api, {each.path: each for each in all_routes()}
             sees = allow("cluster:read", "node:id:node01")
-            assert answering_node(call_of(routes["/agents"], sees), api, routes["/agents"]) == "node01"
-            assert answering_node(call_of(routes["/agents"]), api, routes["/agents"]) == UNKNOWN_NODE
+            assert find_answering_node(call_of(routes["/agents"], sees), api, routes["/agents"]) == "node01"
+            assert find_answering_node(call_of(routes["/agents"]), api, routes["/agents"]) == UNKNOWN_NODE
 
     asyncio.run(work())

@@ -115,7 +115,7 @@ def test_a_token_of_a_long_life_is_not_renewed_after_twelve_hours(tmp_path: Path
     run(work())
 
 
-def test_the_forms_of_a_log_in(tmp_path: Path) -> None:
+def test_a_login_supports_raw_json_and_deprecated_forms(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             word = node.words["wazuh"]
@@ -157,7 +157,7 @@ def test_callers_without_a_valid_token_are_refused(tmp_path: Path, value: str) -
     run(work())
 
 
-def test_forged_tokens(tmp_path: Path) -> None:
+def test_forged_tokens_are_refused(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             claims = claims_of(node.token)
@@ -182,7 +182,7 @@ def test_forged_tokens(tmp_path: Path) -> None:
     run(work())
 
 
-def test_every_change_of_rights_ends_the_tokens_that_stood_on_them(tmp_path: Path) -> None:
+def test_every_change_of_rights_revokes_the_affected_tokens(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             token = await node.user_with("oper", READ_ALL)
@@ -219,7 +219,7 @@ def test_every_change_of_rights_ends_the_tokens_that_stood_on_them(tmp_path: Pat
     run(work())
 
 
-def test_all_nodes_take_one_anothers_tokens_and_refuse_those_that_ended(tmp_path: Path) -> None:
+def test_nodes_accept_tokens_of_other_nodes_and_refuse_revoked_ones(tmp_path: Path) -> None:
     async def work() -> None:
         clock = FakeClock()
         hub = Hub(clock)
@@ -242,7 +242,7 @@ def test_all_nodes_take_one_anothers_tokens_and_refuse_those_that_ended(tmp_path
     run(work())
 
 
-def test_a_lost_answer_of_the_engine_makes_nothing_twice(tmp_path: Path) -> None:
+def test_a_lost_nats_response_creates_no_duplicate(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.hub.lose_answers("node01", 1)
@@ -258,7 +258,7 @@ def test_a_lost_answer_of_the_engine_makes_nothing_twice(tmp_path: Path) -> None
     run(work())
 
 
-def test_while_the_engine_is_away_reads_go_on_and_writes_say_why(tmp_path: Path) -> None:
+def test_reads_work_and_writes_fail_with_a_reason_while_nats_is_unavailable(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             node.hub.cut_all()
@@ -286,7 +286,7 @@ def test_while_the_engine_is_away_reads_go_on_and_writes_say_why(tmp_path: Path)
     run(work())
 
 
-def test_run_as(tmp_path: Path) -> None:
+def test_a_run_as_login_gets_the_roles_of_its_auth_context(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             await node.call(
@@ -398,7 +398,7 @@ async def _links(node: ApiNode) -> None:
     ] == 5001
 
 
-def test_changes_of_users_roles_and_policies(tmp_path: Path) -> None:
+def test_changes_of_users_roles_and_policies_are_validated(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
 
@@ -583,7 +583,7 @@ def test_names_in_a_policy_keep_their_letter_case() -> None:
     assert read_policy(content) == (("agent:read",), ("agent:id:001&agent:group:Web-Servers",), "allow")
 
 
-def test_documents_of_former_versions(tmp_path: Path) -> None:
+def test_documents_of_former_versions_are_decoded(tmp_path: Path) -> None:
     """Built-in policies are those of this version, and missing members have their old meaning."""
     first = first_security({"wazuh": "a", "wazuh-wui": "b"})
     values = json.loads(encode_security(first))
@@ -614,7 +614,7 @@ def test_a_node_with_an_issued_identity_reads_neither_users_nor_the_key_of_token
     assert not {API_CALL, TABLE[ChangeSharedFile].call_name} & rights.CALLABLE
 
 
-def test_the_journal_names_the_author_and_no_password(tmp_path: Path) -> None:
+def test_the_audit_log_names_the_author_and_no_password(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             await node.call(
@@ -645,7 +645,7 @@ async def _looked(node: ApiNode, *, is_lost: bool) -> bool:
     return bool(node.store.alarm()) is is_lost
 
 
-def test_an_engine_that_lost_the_users_gets_them_from_the_masters_disk(tmp_path: Path) -> None:
+def test_users_lost_in_nats_are_restored_from_the_disk_of_the_master(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             await node.call("POST", "/security/roles", body={"name": "night"})
@@ -684,7 +684,7 @@ def test_new_users_of_another_master_wait_for_a_recovery(tmp_path: Path) -> None
 
 @pytest.mark.parametrize("is_from_0_3_0", [False, True])
 @pytest.mark.parametrize("is_stale_first", [False, True])
-def test_a_deleted_role_stays_deleted_whichever_copy_fills_the_engine(
+def test_a_deleted_role_stays_deleted_whichever_copy_restores_nats(
     tmp_path: Path, is_stale_first: bool, is_from_0_3_0: bool
 ) -> None:
     async def work() -> None:

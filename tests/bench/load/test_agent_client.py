@@ -29,7 +29,7 @@ def test_a_keepalive_has_counters_of_its_own_where_managers_check_them() -> None
         agent.send_keepalive(1.0, is_fresh=is_fresh)
     agent.merged_sum = "0" * 32
     agent.send_keepalive(1.0)
-    key = agent_message.derive(ENTRY)
+    key = agent_message.derive_channel_key(ENTRY)
     opened = [agent_message.open_envelope(frame[HEADER_BYTES + len("!001!") :], key) for frame in wire.frames]
     first, again, fresh, newer, changed = (one.counters for one in opened)
     assert first == again < fresh < newer < changed

@@ -21,7 +21,7 @@ def alert_of(line: bytes) -> bytes:
 
 def test_a_mark_is_found_once_and_with_its_time() -> None:
     reader = MarkReader("abc")
-    reader.feed(alert_of(lines.mark_line("abc", 3, 17, 100.0, "Nov 25 22:00:00")), 100.25)
+    reader.feed(alert_of(lines.build_marked_line("abc", 3, 17, 100.0, "Nov 25 22:00:00")), 100.25)
     assert (reader.records, reader.marks, reader.doubled) == (1, 1, 0)
     assert 0.24 < reader.take_latency().percentile(0.5) < 0.26
     assert len(reader.latency) == 0
@@ -29,20 +29,22 @@ def test_a_mark_is_found_once_and_with_its_time() -> None:
 
 def test_marks_of_another_run_are_records_only() -> None:
     reader = MarkReader("abc")
-    reader.feed(alert_of(lines.mark_line("abd", 3, 17, 100.0, "Nov 25 22:00:00")), 100.25)
+    reader.feed(alert_of(lines.build_marked_line("abd", 3, 17, 100.0, "Nov 25 22:00:00")), 100.25)
     assert (reader.records, reader.marks) == (1, 0)
 
 
 def test_a_second_alert_for_a_mark_is_counted() -> None:
     reader = MarkReader("abc")
-    alert = alert_of(lines.mark_line("abc", 3, 17, 100.0, "Nov 25 22:00:00"))
+    alert = alert_of(lines.build_marked_line("abc", 3, 17, 100.0, "Nov 25 22:00:00"))
     reader.feed(alert + alert, 100.25)
     assert (reader.records, reader.marks, reader.doubled) == (2, 1, 1)
 
 
 @given(st.lists(st.integers(1, 60), max_size=40))
-def test_any_split_gives_the_same(cuts: list[int]) -> None:
-    text = b"".join(alert_of(lines.mark_line("r", 0, number, 5.0, "Nov 25 22:00:00")) for number in range(5))
+def test_any_split_into_chunks_gives_the_same_counts(cuts: list[int]) -> None:
+    text = b"".join(
+        alert_of(lines.build_marked_line("r", 0, number, 5.0, "Nov 25 22:00:00")) for number in range(5)
+    )
     reader, place = MarkReader("r"), 0
     for cut in cuts:
         reader.feed(text[place : place + cut], 6.0)
@@ -55,7 +57,7 @@ def test_a_too_long_line_is_dropped() -> None:
     reader = MarkReader("r")
     for _ in range(10):
         reader.feed(b"x" * 1_000_000, 1.0)
-    reader.feed(b"\n" + alert_of(lines.mark_line("r", 0, 1, 0.5, "Nov 25 22:00:00")), 1.0)
+    reader.feed(b"\n" + alert_of(lines.build_marked_line("r", 0, 1, 0.5, "Nov 25 22:00:00")), 1.0)
     assert reader.marks == 1
 
 
@@ -70,16 +72,16 @@ def alerts(judge: Analyzer, line: bytes, at: float) -> bool:
 
 def test_every_mark_raises_an_alert_with_the_starter_ruleset() -> None:
     judge = analyzer()
-    marked = [lines.mark_line("abc", 0, number, 1.0, "Nov 25 22:00:00") for number in range(500)]
+    marked = [lines.build_marked_line("abc", 0, number, 1.0, "Nov 25 22:00:00") for number in range(500)]
     assert all(alerts(judge, line, 1.7e9 + number / 100) for number, line in enumerate(marked))
 
 
 def test_the_built_in_mix_alerts_for_about_half() -> None:
-    judge, mix = analyzer(), lines.built_in(2000)
+    judge, mix = analyzer(), lines.generate_sample_lines(2000)
     count = sum(alerts(judge, line, 1.7e9 + number) for number, line in enumerate(mix))
     assert 0.4 < count / len(mix) < 0.6
-    assert lines.built_in(50) == mix[:50]
+    assert lines.generate_sample_lines(50) == mix[:50]
 
 
 def test_lines_of_a_file_that_cannot_be_sent_are_left_out() -> None:
-    assert lines.usable_lines(b"one\n\n  \ntwo\n" + b"x" * 70_000 + b"\n") == [b"one", b"two"]
+    assert lines.select_usable_lines(b"one\n\n  \ntwo\n" + b"x" * 70_000 + b"\n") == [b"one", b"two"]

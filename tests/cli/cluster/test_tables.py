@@ -11,13 +11,13 @@ from garrison.core.rpc import convert
 from tests.support.questions import filled
 
 
-def test_nodes_as_the_specification_prints_them() -> None:
+def test_the_node_table_matches_the_specification() -> None:
     nodes = [
         {"name": "master-01", "type": "master", "version": "4.14.7", "address": "10.0.0.1"},
         {"name": "worker-01", "type": "worker", "version": "4.14.7", "address": "10.0.0.11"},
         {"name": "worker-00", "type": "worker", "version": "4.14.7", "address": "10.0.0.10"},
     ]
-    assert cluster_tables.node_table(convert(nodes, list[ListedNode])) == (
+    assert cluster_tables.format_node_table(convert(nodes, list[ListedNode])) == (
         "NAME       TYPE    VERSION  ADDRESS    \n"
         "master-01  master  4.14.7   10.0.0.1   \n"
         "worker-01  worker  4.14.7   10.0.0.11  \n"
@@ -25,7 +25,7 @@ def test_nodes_as_the_specification_prints_them() -> None:
     )
 
 
-def test_agents_as_the_specification_prints_them() -> None:
+def test_the_agent_table_matches_the_specification() -> None:
     def agent(*cells: str | None) -> dict[str, str | None]:
         return dict(zip(("id", "name", "ip", "status", "version", "node"), cells, strict=True))
 
@@ -35,7 +35,7 @@ def test_agents_as_the_specification_prints_them() -> None:
         agent("002", "agent-b", "any", "active", "Wazuh v4.14.7", None),
         agent("003", "agent-c", "any", "never_connected", None, None),
     ]
-    assert cluster_tables.agent_table(convert(agents, list[ListedAgent])) == (
+    assert cluster_tables.format_agent_table(convert(agents, list[ListedAgent])) == (
         "ID   NAME       IP         STATUS           VERSION        NODE NAME  \n"
         "000  localhost  127.0.0.1  active           unknown        unknown    \n"
         "001  agent-a    10.0.0.11  active           Wazuh v4.14.7  worker-01  \n"
@@ -45,8 +45,8 @@ def test_agents_as_the_specification_prints_them() -> None:
 
 
 def test_an_empty_result_prints_the_header_only() -> None:
-    assert cluster_tables.node_table([]) == "NAME  TYPE  VERSION  ADDRESS  "
-    assert cluster_tables.agent_table([]) == "ID  NAME  IP  STATUS  VERSION  NODE NAME  "
+    assert cluster_tables.format_node_table([]) == "NAME  TYPE  VERSION  ADDRESS  "
+    assert cluster_tables.format_agent_table([]) == "ID  NAME  IP  STATUS  VERSION  NODE NAME  "
 
 
 def period(start: str | None, end: str | None, seconds: float | None, **more: int) -> dict[str, object]:
@@ -88,8 +88,8 @@ HEALTH = {
 }
 
 
-def test_health_in_brief() -> None:
-    assert cluster_tables.health_brief(filled(HEALTH, HealthReport)) + "\n" == (
+def test_the_brief_health_report_matches_the_specification() -> None:
+    assert cluster_tables.format_brief_health(filled(HEALTH, HealthReport)) + "\n" == (
         "Cluster name: wazuh\n"
         "\n"
         "Last completed synchronization for connected nodes (1):\n"
@@ -100,8 +100,8 @@ def test_health_in_brief() -> None:
     )
 
 
-def test_health_in_full() -> None:
-    assert cluster_tables.health_full(filled(HEALTH, HealthReport)) + "\n" == (
+def test_the_full_health_report_matches_the_specification() -> None:
+    assert cluster_tables.format_full_health(filled(HEALTH, HealthReport)) + "\n" == (
         """Cluster name: wazuh
 
 Connected nodes (1):
@@ -143,11 +143,11 @@ Connected nodes (1):
     ("seconds", "text"),
     [(None, "n/a"), (0.0, "0.001s"), (0.0004, "0.001s"), (0.1, "0.1s"), (0.0042, "0.004s")],
 )
-def test_durations(seconds: float | None, text: str) -> None:
-    assert cluster_tables.duration(seconds) == text
+def test_durations_are_formatted_as_expected(seconds: float | None, text: str) -> None:
+    assert cluster_tables.format_duration(seconds) == text
 
 
-def test_the_usage_text_is_indented_as_known() -> None:
+def test_the_usage_text_has_the_stock_indentation() -> None:
     lines = (cluster_tables.USAGE + "\n").split("\n")
     assert lines[0] == "" and lines[1].startswith("    cluster_control.py [-h]")
     assert lines[3].startswith("    \t-l  ") and lines[-2] == "    "

@@ -21,7 +21,7 @@ def check(
     return status, told.out, told.err.replace(str(folder) + "/", "")
 
 
-def test_faults_show_their_line_and_place(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_errors_show_their_source_line_and_column(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     rules = """  <rule id="100001" level="5">
 \t<if_sid>1</if_sid> <mach>failed</mach> <description>x</description>
   </rule>
@@ -39,7 +39,7 @@ rules/a.xml:6: error: rule 100002: level="99"; use a number from 0 to 16
     )
 
 
-def test_long_lines_are_shown_around_the_place(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_long_lines_are_shown_around_the_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     rules = f'<rule id="100001" level="5"><match>{"a" * 300}</match><nonsense/><description>x</description></rule>'
     _, _, told = check(tmp_path, rules, capsys)
     fault, line, mark = told.splitlines()
@@ -78,7 +78,9 @@ def test_a_rule_that_is_left_out_fails_the_check(
     assert "rule 100001: " in told and ": the rule is left out" in told
 
 
-def test_folders_without_a_ruleset(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_folder_without_a_ruleset_fails_the_check(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["check-rules", str(tmp_path / "nowhere")]) == 1
     assert main(["check-rules", str(tmp_path)]) == 1
     told = capsys.readouterr().err
@@ -88,7 +90,9 @@ def test_folders_without_a_ruleset(tmp_path: Path, capsys: pytest.CaptureFixture
     assert "ruleset.json: error: not an object; an object" in capsys.readouterr().err
 
 
-def test_the_ruleset_of_a_home(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_ruleset_of_a_home_is_checked_by_path_or_option(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (tmp_path / "etc/rules").mkdir(parents=True)
     (tmp_path / "etc/ossec.conf").write_text(
         "<ossec_config><ruleset><rule_dir>etc/rules</rule_dir><decoder_dir>etc/decoders</decoder_dir></ruleset></ossec_config>"

@@ -32,7 +32,7 @@ def new(lines: list[str], *more: str, name: str = "shop") -> int:
     return main(["rules", "new", name, "samples", *more])
 
 
-def test_samples_become_files_whose_test_notices_a_wrong_edit(capsys: Output) -> None:
+def test_samples_generate_rules_and_a_test_that_detects_a_wrong_edit(capsys: Output) -> None:
     assert new(LOGINS) == 0
     shown = capsys.readouterr().out
     assert "host 'gate', program 'shop'" in shown and "history is not known" in shown

@@ -23,7 +23,7 @@ CONF = """<ossec_config>
 """
 
 
-def test_signals(tmp_path: Path) -> None:
+def test_the_agent_obeys_signals_and_exits_with_status_0(tmp_path: Path) -> None:
     async def play() -> None:
         for folder in ("etc", "logs"):
             (tmp_path / folder).mkdir()
@@ -53,7 +53,7 @@ def test_signals(tmp_path: Path) -> None:
     asyncio.run(play())
 
 
-def test_a_wrong_home_folder(tmp_path: Path) -> None:
+def test_a_wrong_home_folder_exits_with_an_error(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "garrison.cli.main", "agent", "--home", str(tmp_path)],
         capture_output=True, text=True, timeout=120, check=False,

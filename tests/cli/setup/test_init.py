@@ -19,7 +19,9 @@ def init_manager(home: Path, *more: str) -> int:
     return main(["init", "manager", "--home", str(home), "--key", KEY, "--bind", "127.0.0.1", *more])
 
 
-def test_the_home_of_a_node(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_init_manager_creates_a_home_with_protected_files(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     home = tmp_path / "m"
     assert init_manager(home, "--node-name", "m-1", "--password", "secret") == 0
     told = capsys.readouterr().out
@@ -92,7 +94,7 @@ def test_an_existing_configuration_is_not_overwritten(
         (["--password", " "], "not a password"),
     ],
 )
-def test_wrong_answers_write_nothing(
+def test_invalid_options_write_nothing(
     words: list[str], told: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = tmp_path / "m"
@@ -101,7 +103,9 @@ def test_wrong_answers_write_nothing(
     assert not home.exists()
 
 
-def test_the_home_of_an_agent_and_its_tool(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_init_agent_creates_a_valid_home_with_its_tool(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     home = tmp_path / "a"
     words = ["--manager", "10.0.0.1", "--manager", "10.0.0.2:99", "--log", "x.log", "--name", "web01"]
     assert main(["init", "agent", "--home", str(home), *words]) == 0
@@ -111,7 +115,7 @@ def test_the_home_of_an_agent_and_its_tool(tmp_path: Path, capsys: pytest.Captur
     assert done.returncode == 1 and "-m" in done.stdout + done.stderr
 
 
-def test_an_agent_that_enrolls_with_its_own_managers_only(
+def test_init_agent_with_a_ca_file_verifies_its_managers(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = tmp_path / "a"
@@ -122,9 +126,7 @@ def test_an_agent_that_enrolls_with_its_own_managers_only(
     assert config.client.enrollment.server_ca_path == "etc/ca.pem"
 
 
-def test_faults_are_printed_as_a_compiler_prints_them(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_errors_are_printed_with_file_and_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     wrong = tmp_path / "ossec.conf"
     wrong.write_text("<ossec_config>\n<cluster><port>x</port></cluster>\n</ossec_config>\n")
     missing = tmp_path / "missing.conf"
@@ -180,7 +182,7 @@ def test_all_errors_are_printed_at_once(tmp_path: Path, capsys: pytest.CaptureFi
         (["--manager", "[::1]:99"], None),
     ],
 )
-def test_answers_about_an_agent(
+def test_init_agent_creates_a_home_only_for_valid_options(
     words: list[str], told: str | None, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     home = tmp_path / "a"
@@ -232,7 +234,9 @@ def test_tools_find_their_home_from_anywhere(tmp_path: Path, monkeypatch: pytest
         assert done.stdout == f"{home}|-P -m garrison.cli.control a  b c\n"
 
 
-def test_an_impossible_folder_is_reported(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_folder_that_cannot_be_created_is_reported(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (tmp_path / "file").write_text("x")
     assert init_manager(tmp_path / "file" / "m") == 1
     assert "ERROR: " in capsys.readouterr().err
@@ -258,7 +262,9 @@ def test_a_home_is_checked_with_its_groups(tmp_path: Path, capsys: pytest.Captur
     assert last == "5 files, 36 options read: 1 error, 1 warning"
 
 
-def test_rules_are_checked_the_same_way(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_rules_prints_errors_with_file_and_line(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (tmp_path / "rules").mkdir()
     (tmp_path / "rules/a.xml").write_text(
         '<group name="x,">\n<rule id="1" level="3"><nonsense/></rule>\n</group>'

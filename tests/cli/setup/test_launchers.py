@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cli.setup.launchers import LAUNCHER, mend_launchers
+from garrison.cli.setup.launchers import LAUNCHER, repair_launchers
 from garrison.core.request_process import RequestProcess
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -45,19 +45,19 @@ def test_a_tool_of_a_new_home_ignores_the_current_folder(tmp_path: Path, marker:
     assert not marker.exists()
 
 
-def test_a_former_launcher_is_mended_once_and_keeps_its_mode(tmp_path: Path, marker: Path) -> None:
+def test_an_old_launcher_is_repaired_once_and_keeps_its_mode(tmp_path: Path, marker: Path) -> None:
     launcher = former_launcher(tmp_path)
     subprocess.run([launcher, "--help"], capture_output=True, timeout=60)
     marker.unlink()  # fails unless the former launcher imported the module
-    mend_launchers(launcher.parent)
-    mend_launchers(launcher.parent)
+    repair_launchers(launcher.parent)
+    repair_launchers(launcher.parent)
     subprocess.run([launcher, "--help"], capture_output=True, timeout=60)
     assert not marker.exists()
     assert launcher.read_text().count(" -P") == 1 and launcher.stat().st_mode & 0o777 == 0o710
 
 
 @pytest.mark.parametrize("service", ["node", "agent"])
-def test_the_start_of_a_service_mends_its_launchers(tmp_path: Path, service: str) -> None:
+def test_starting_a_service_repairs_its_launchers(tmp_path: Path, service: str) -> None:
     launcher = former_launcher(tmp_path)
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/ossec.conf").write_text("<unclosed>")

@@ -15,7 +15,7 @@ from types import SimpleNamespace
 import pytest
 
 from garrison.cli import control
-from garrison.cli.history.alerts import new_alerts
+from garrison.cli.history.alerts import poll_new_alerts
 from garrison.cli.main import main
 from garrison.cli.target import https_client
 from garrison.cli.target.client import LocalTarget
@@ -88,7 +88,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         ("jobs", "JOB"),
     ],
 )
-def test_both_ways_print_the_same(line: str, text: str) -> None:
+def test_the_control_socket_and_https_print_the_same(line: str, text: str) -> None:
     assert text in said(line) == said(f"--context near {line}")
 
 
@@ -120,7 +120,7 @@ def test_agents_are_changed_under_the_name_of_the_caller(way: str) -> None:
 
 
 def test_each_new_alert_is_followed_once_and_can_be_shown(nodes: Cluster) -> None:
-    steps = new_alerts(administrator(), {"address": "198.51.100.1"})
+    steps = poll_new_alerts(administrator(), {"address": "198.51.100.1"})
     assert next(steps) == []
     administrator().call("POST", "/events", body={"events": [LOG.format("198.51.100.1")]})
     (alert,) = nodes.wait(lambda: next(steps))

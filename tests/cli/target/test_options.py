@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main, make_parser
-from garrison.cli.target.options import chosen_context, cluster_url
+from garrison.cli.target.options import normalize_cluster_url, resolve_context
 from garrison.cluster.control.client import find_home
 from garrison.cluster.control.context_store import contexts_path
 
@@ -66,9 +66,13 @@ def test_a_file_that_cannot_be_read_is_named_and_kept(content: str, capsys: Capt
     assert main(["quiet"]) == 2  # 1 would mean a finding
 
 
-def test_urls_have_one_spelling() -> None:
+def test_cluster_urls_are_normalized() -> None:
     given = ["M1", "https://m1/", "[::1]:5"]
-    assert list(map(cluster_url, given)) == ["https://m1:55000", "https://m1:443", "https://[::1]:5"]
+    assert list(map(normalize_cluster_url, given)) == [
+        "https://m1:55000",
+        "https://m1:443",
+        "https://[::1]:5",
+    ]
 
 
 def test_the_token_of_one_cluster_goes_to_no_other(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
@@ -78,6 +82,6 @@ def test_the_token_of_one_cluster_goes_to_no_other(monkeypatch: pytest.MonkeyPat
     assert "no token for this cluster" in capsys.readouterr().err
 
 
-def test_a_url_of_two_contexts_means_the_current_one() -> None:
+def test_a_url_shared_by_two_contexts_selects_the_current_one() -> None:
     assert main("context add reader --cluster m1".split()) == main("context use reader".split()) == 0
-    assert chosen_context(make_parser().parse_args("cluster terms --cluster m1".split()))[0] == "reader"
+    assert resolve_context(make_parser().parse_args("cluster terms --cluster m1".split()))[0] == "reader"

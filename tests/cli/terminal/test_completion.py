@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main, make_parser
-from garrison.cli.subcommand import all_parsers
+from garrison.cli.subcommand import walk_parsers
 
 COMPLETED = {
     "clu": "cluster",
@@ -64,7 +64,7 @@ def test_each_command_has_a_valid_man_page(tmp_path: Path, monkeypatch: pytest.M
     monkeypatch.setenv("SOURCE_DATE_EPOCH", "86400")
     assert main(["man", str(tmp_path)]) == 0
     pages = list(tmp_path.iterdir())
-    assert len(pages) == len(list(all_parsers(make_parser())))
+    assert len(pages) == len(list(walk_parsers(make_parser())))
     lint = subprocess.run(["mandoc", "-Tlint", "-Wwarning", *pages], capture_output=True, text=True)
     assert (lint.returncode, lint.stdout) == (0, "")
     page = subprocess.check_output(["mandoc", "-Thtml", tmp_path / "garrison-cluster-drain.1"], text=True)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cli.terminal.output import print_table, table
+from garrison.cli.terminal.output import format_table, print_table
 
 Capture = pytest.CaptureFixture[str]
 
@@ -29,7 +29,9 @@ Capture = pytest.CaptureFixture[str]
         ("outputs zzz", 2, "choose from list, test"),
     ],
 )
-def test_help_and_suggestions(line: str, status: int, text: str, capsys: Capture) -> None:
+def test_help_and_suggestions_are_printed_with_the_right_exit_status(
+    line: str, status: int, text: str, capsys: Capture
+) -> None:
     with pytest.raises(SystemExit) as end:
         main(line.split())
     assert end.value.code == status and text in "".join(capsys.readouterr())
@@ -61,7 +63,7 @@ def test_a_closed_pipe_ends_a_tool_silently(line: str) -> None:
 @pytest.mark.parametrize(
     ("option", "answer", "goes_on"), [("", "", False), ("", "y", True), ("--yes", "n", True)]
 )
-def test_a_terminal_is_asked_before_a_move(
+def test_moving_agents_asks_for_confirmation_at_a_terminal(
     command: str,
     option: str,
     answer: str,
@@ -87,14 +89,14 @@ def test_a_table_holds_no_terminal_code(capsys: Capture) -> None:
 
 
 def test_wide_characters_keep_the_columns_aligned() -> None:
-    assert table(["name", "id"], [["主机", 1], ["web-1", 2]]) == "NAME   ID\n主机   1\nweb-1  2"
+    assert format_table(["name", "id"], [["主机", 1], ["web-1", 2]]) == "NAME   ID\n主机   1\nweb-1  2"
 
 
 def test_a_narrow_terminal_gets_every_character_within_its_width(monkeypatch: pytest.MonkeyPatch) -> None:
     rows = [["001", "[red]" + "x" * 60]]
     monkeypatch.setenv("COLUMNS", "30")
-    assert len(table(["id", "text"], rows).splitlines()) == 2, "a pipe gets whole rows"
+    assert len(format_table(["id", "text"], rows).splitlines()) == 2, "a pipe gets whole rows"
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
-    lines = table(["id", "text"], rows).splitlines()
+    lines = format_table(["id", "text"], rows).splitlines()
     assert max(map(len, lines)) <= 30
     assert "".join(lines[1:]).replace(" ", "") == "001[red]" + "x" * 60

@@ -14,7 +14,7 @@ from garrison.cluster.admission.plan import (
     AdmissionLimits,
     NodeCondition,
     Reason,
-    reasons,
+    find_reasons_to_close,
 )
 from garrison.cluster.admission.service import Admission
 from tests.support.clock import FakeClock
@@ -54,15 +54,15 @@ MARKS = AdmissionLimits(low_disk_bytes=64 * MIB, engine_away_s=30)
         (NodeCondition(now=100, free_bytes=0, is_draining=True), (), (Reason.DISK, Reason.DRAINING)),
     ],
 )
-def test_the_table(
+def test_each_node_condition_gives_the_expected_reasons_to_refuse_agents(
     condition: NodeCondition, before: tuple[Reason, ...], expected: tuple[Reason, ...]
 ) -> None:
-    assert reasons(condition, MARKS, before) == expected
+    assert find_reasons_to_close(condition, MARKS, before) == expected
 
 
-def test_marks_of_zero_switch_off() -> None:
+def test_thresholds_of_zero_disable_the_checks() -> None:
     nothing = AdmissionLimits(low_disk_bytes=0, engine_away_s=0)
-    assert reasons(NodeCondition(now=1e6, free_bytes=0, engine_away_since=0), nothing, ()) == ()
+    assert find_reasons_to_close(NodeCondition(now=1e6, free_bytes=0, engine_away_since=0), nothing, ()) == ()
 
 
 class FakeServer:
@@ -86,7 +86,9 @@ class FakeServer:
         return 100
 
 
-def test_the_doors_hear_of_each_change_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_servers_are_notified_once_of_each_admission_change(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def play() -> None:
         clock, server, said = FakeClock(), FakeServer(), []
         works, free = [True], [1 << 40]
@@ -138,12 +140,12 @@ def test_the_doors_hear_of_each_change_once(tmp_path: Path, monkeypatch: pytest.
     asyncio.run(play())
 
 
-def test_an_unknown_disk_closes_nothing(tmp_path: Path) -> None:
+def test_free_space_of_a_missing_folder_is_unknown(tmp_path: Path) -> None:
     assert admission_serve.free_bytes(tmp_path) is not None
     assert admission_serve.free_bytes(tmp_path / "absent") is None
 
 
-def test_a_node_that_is_cut_off_closes_after_a_failed_lookup_and_opens_between(tmp_path: Path) -> None:
+def test_an_isolated_node_refuses_agents_after_a_failed_lookup_and_reopens(tmp_path: Path) -> None:
     async def play() -> None:
         clock, server, is_cut_off, is_checked, failures = FakeClock(), FakeServer(), False, False, 0
         admission = Admission(

@@ -17,13 +17,13 @@ from garrison.cluster.audit.changes import (
     MAX_KEPT,
     AuditEntry,
     decode_change,
+    describe_agent_change,
     encode_change,
-    key_of,
-    of_agents,
-    surplus,
+    find_excess_keys,
+    make_entry_key,
 )
 from garrison.cluster.audit.commands import AuditCommands
-from garrison.cluster.audit.entries import entry_of
+from garrison.cluster.audit.entries import describe_command
 from garrison.cluster.audit.store import AuditLog
 from garrison.cluster.rpc.groups import AddGroup
 from garrison.cluster.rpc.status import ListChanges
@@ -68,18 +68,20 @@ CHANGE = AuditEntry(at=5.5, who="ann", node="m1", kind="group added", about="web
         ("add_group", {"group": "a\x1b[2J"}, {}, ("group added", "a\\x1b[2J")),
     ],
 )  # fmt: skip
-def test_what_is_noted(command: str, given_: dict[str, Any], answer: Any, expected: Any) -> None:
+def test_each_change_gives_the_expected_audit_entry(
+    command: str, given_: dict[str, Any], answer: Any, expected: Any
+) -> None:
     question = decode_request(given_, kind_named(command))
-    assert entry_of(question, filled(answer, answer_type(question))) == expected
+    assert describe_command(question, filled(answer, answer_type(question))) == expected
 
 
-def test_an_order_to_many_is_one_short_entry() -> None:
-    told_of = of_agents([f"{number:03}" for number in range(1, 5000)], "web")
+def test_a_command_to_many_agents_is_one_short_entry() -> None:
+    told_of = describe_agent_change([f"{number:03}" for number in range(1, 5000)], "web")
     assert told_of.startswith("agents 001, 002, ") and told_of.endswith(", 020 and 4979 more: web")
-    assert len(of_agents(["9" * 8] * 5000, "x" * 500)) == MAX_ABOUT
+    assert len(describe_agent_change(["9" * 8] * 5000, "x" * 500)) == MAX_ABOUT
 
 
-def test_changes_travel_whole_and_others_are_refused() -> None:
+def test_changes_round_trip_and_invalid_data_is_refused() -> None:
     assert decode_change(encode_change(CHANGE)) == CHANGE
     plain = json.loads(encode_change(CHANGE))
     for wrong in (
@@ -96,17 +98,17 @@ def test_any_bytes_are_a_change_or_refused(data: bytes) -> None:
         decode_change(data)
 
 
-def test_keys_sort_by_time_and_the_oldest_go() -> None:
+def test_keys_sort_by_time_and_the_oldest_are_pruned() -> None:
     keys = [
-        key_of(AuditEntry(at=float(at), who="", node="", kind="group added", about=""), b"\0")
+        make_entry_key(AuditEntry(at=float(at), who="", node="", kind="group added", about=""), b"\0")
         for at in (2, 10, 9)
     ]
     assert sorted(keys) == [keys[0], keys[2], keys[1]]
     many = [f"{number:017d}-00" for number in range(MAX_KEPT + 3)]
-    assert surplus(many) == many[:3] and surplus(many[:5]) == []
+    assert find_excess_keys(many) == many[:3] and find_excess_keys(many[:5]) == []
 
 
-def test_a_lost_answer_makes_no_second_entry_and_an_absent_engine_no_failure() -> None:
+def test_a_lost_response_adds_no_duplicate_and_unavailable_nats_is_no_failure() -> None:
     async def scene() -> None:
         hub = Hub()
         journal = AuditLog(hub.link("m1"), SeededEntropy())
@@ -121,7 +123,7 @@ def test_a_lost_answer_makes_no_second_entry_and_an_absent_engine_no_failure() -
     asyncio.run(scene())
 
 
-def test_it_is_bounded() -> None:
+def test_the_audit_log_is_bounded() -> None:
     async def scene() -> None:
         hub = Hub()
         bucket = await hub.link("m1").bucket(BUCKET)
@@ -134,7 +136,7 @@ def test_it_is_bounded() -> None:
     asyncio.run(scene())
 
 
-def test_who_is_the_account_and_what_failed_is_not_noted() -> None:
+def test_an_entry_names_the_account_and_failed_commands_are_not_logged() -> None:
     async def scene() -> None:
         deps = dependencies(Hub().link("m1"), SimpleNamespace(holder=lambda: "m1"))
         commands = AuditCommands(deps, AuditLog(deps.link, SeededEntropy()), FakeClock())

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from garrison.cluster.balance.commands import BalanceCommands, move, order_move
+from garrison.cluster.balance.commands import BalanceCommands, move_agents_off_node, move_local_agents
 from garrison.cluster.rpc.failover import MAX_MOVED, MAX_REFUSED_S
 from garrison.core.errors import CoordinationError, Refused
 from tests.support.memory_coordination import Hub
@@ -43,10 +43,12 @@ def test_agents_of_another_node_are_moved_by_it() -> None:
         served(hub, "w1", there)
         served(hub, "w2", None)
         link = served(hub, "m1", here)
-        assert await order_move(link, here, "w1", ["001", "009"], 60.0) == ["001"]  # type: ignore[arg-type]
+        assert await move_agents_off_node(link, here, "w1", ["001", "009"], 60.0) == ["001"]  # type: ignore[arg-type]
         assert there.moved == [("001", 60), ("009", 60)]
-        assert await order_move(link, here, "m1", ["007", "001"], 60.0) == ["007"]  # type: ignore[arg-type]
-        assert await order_move(link, None, "w2", ["001"], 60.0) == [], "a node that serves no agents"
+        assert await move_agents_off_node(link, here, "m1", ["007", "001"], 60.0) == ["007"]  # type: ignore[arg-type]
+        assert await move_agents_off_node(link, None, "w2", ["001"], 60.0) == [], (
+            "a node that serves no agents"
+        )
 
     asyncio.run(play())
 
@@ -64,7 +66,7 @@ def test_agents_of_another_node_are_moved_by_it() -> None:
         {"ids": ["001"], "refused_for_s": MAX_REFUSED_S + 1},
     ],
 )
-def test_another_question_is_refused_and_moves_nobody(question: dict[str, Any]) -> None:
+def test_an_invalid_request_is_refused_and_moves_no_agent(question: dict[str, Any]) -> None:
     async def play() -> None:
         hub = Hub()
         agents = Agents("001")
@@ -77,7 +79,7 @@ def test_another_question_is_refused_and_moves_nobody(question: dict[str, Any]) 
 
 
 @pytest.mark.parametrize("answer", [b"", b"\xff", b"[]", b"{}", b'{"moved":"001"}', b'{"moved":null}'])
-def test_a_node_that_answers_something_else_is_told(answer: bytes) -> None:
+def test_an_invalid_response_of_a_node_raises_an_error(answer: bytes) -> None:
     async def play() -> None:
         hub = Hub()
 
@@ -86,7 +88,7 @@ def test_a_node_that_answers_something_else_is_told(answer: bytes) -> None:
 
         hub.link("w1").serve("move_agents", odd)
         with pytest.raises(CoordinationError, match="w1 sent an invalid answer"):
-            await order_move(hub.link("m1"), None, "w1", ["001"], 60.0)
+            await move_agents_off_node(hub.link("m1"), None, "w1", ["001"], 60.0)
 
     asyncio.run(play())
 
@@ -107,5 +109,5 @@ def test_an_agent_with_one_server_is_let_in_at_its_third_attempt(answer: bytes, 
         return answer
 
     agents = SimpleNamespace(send_request=send_request, move=lambda identity, time_s: refusals.append(time_s))
-    asyncio.run(move(agents, ["001"], 60))  # type: ignore[arg-type]
+    asyncio.run(move_local_agents(agents, ["001"], 60))  # type: ignore[arg-type]
     assert refusals == [refused_for_s]

@@ -16,10 +16,10 @@ from garrison.cluster.balance.plan import (
     BalancePlan,
     BalanceSettings,
     Move,
-    is_within,
+    compute_unevenness,
+    is_within_tolerance,
     loads,
-    plan,
-    unevenness,
+    plan_moves,
 )
 from garrison.cluster.balance.state import (
     COOLDOWN_S,
@@ -28,12 +28,12 @@ from garrison.cluster.balance.state import (
     AgentPlacement,
     BalanceState,
     Health,
-    blocker,
-    evaluated,
-    is_over,
+    evaluate_batch,
+    find_move_blocker,
+    is_batch_over,
     may_move,
-    started,
-    tracked,
+    start_batch,
+    track_batch,
 )
 from garrison.coordination.identity.node_info import NodeInfo
 
@@ -54,7 +54,7 @@ def everybody(nodes: Sequence[NodeInfo]) -> dict[str, list[str]]:
 
 def planned(nodes: Sequence[NodeInfo], **how: float) -> dict[str, int]:
     """Return the number of agents that each node gives."""
-    found = plan(nodes, everybody(nodes), BalanceSettings(**{"batch": 1000, **how}))  # type: ignore[arg-type]
+    found = plan_moves(nodes, everybody(nodes), BalanceSettings(**{"batch": 1000, **how}))  # type: ignore[arg-type]
     counts: dict[str, int] = {}
     for move in found.moves:
         counts[move.node] = counts.get(move.node, 0) + 1
@@ -76,11 +76,13 @@ def planned(nodes: Sequence[NodeInfo], **how: float) -> dict[str, int]:
         ((105, 105, 105, 85), {"n0": 4, "n1": 3, "n2": 3}),
     ],
 )
-def test_how_many_each_gives(agents: tuple[int, ...], expected: dict[str, int]) -> None:
+def test_the_plan_moves_the_expected_number_of_agents_from_each_node(
+    agents: tuple[int, ...], expected: dict[str, int]
+) -> None:
     assert planned(nodes_of(*agents)) == expected
 
 
-def test_agents_come_first_and_events_count_a_third() -> None:
+def test_load_is_mostly_agent_count_and_one_third_event_rate() -> None:
     quiet, busy = (
         loaded(name="a", agents=50, events_per_s=0),
         loaded(name="b", agents=50, events_per_s=100),
@@ -99,20 +101,20 @@ def test_few_agents_are_spread_by_their_number_alone(events: tuple[int, ...]) ->
     assert planned(nodes) == {"n0": 1}
 
 
-def test_room_and_batch_and_candidates_bound_a_plan() -> None:
+def test_capacity_batch_size_and_candidates_limit_a_plan() -> None:
     nodes = [loaded(name="a", agents=100), loaded(name="b", agents=0, room=3)]
     assert planned(nodes) == {"a": 3}
     assert planned(nodes_of(100, 0), batch=7) == {"n0": 7}
-    found = plan(nodes_of(100, 0), {"n0": ["x", "y"]}, BalanceSettings(batch=50))
+    found = plan_moves(nodes_of(100, 0), {"n0": ["x", "y"]}, BalanceSettings(batch=50))
     assert found.moves == (Move("x", "n0"), Move("y", "n0"))
 
 
-def test_nobody_changes_places_for_nothing() -> None:
+def test_no_agent_is_moved_without_a_benefit() -> None:
     full = loaded(name="c", agents=0, room=0)
     assert planned([loaded(name="a", agents=10), loaded(name="b", agents=9), full]) == {}
-    found = plan(nodes_of(10, 9, 0), {"n1": ["x"]}, BalanceSettings())
+    found = plan_moves(nodes_of(10, 9, 0), {"n1": ["x"]}, BalanceSettings())
     assert found.moves == (Move("x", "n1"),), "the next one gives where the heaviest has nobody to give"
-    assert plan(nodes_of(10, 1, 0), {"n1": ["x"]}, BalanceSettings()).moves == ()
+    assert plan_moves(nodes_of(10, 1, 0), {"n1": ["x"]}, BalanceSettings()).moves == ()
 
 
 counts = st.lists(st.integers(0, 500), min_size=1, max_size=7)
@@ -133,29 +135,29 @@ def test_a_plan_keeps_its_bounds(
         for place, count in enumerate(agents)
     ]
     candidates = everybody(nodes)
-    found: BalancePlan = plan(nodes, candidates, BalanceSettings(tolerance=tolerance, batch=batch))
+    found: BalancePlan = plan_moves(nodes, candidates, BalanceSettings(tolerance=tolerance, batch=batch))
     assert len(found.moves) <= min(batch, sum(node.room for node in nodes))
     assert len({move.agent for move in found.moves}) == len(found.moves)
     assert all(move.agent in candidates[move.node] for move in found.moves)
     assert sum(found.loads.values()) == pytest.approx(sum(agents))
     if found.is_balanced:
-        assert found.moves == () and is_within(found.loads, tolerance)
+        assert found.moves == () and is_within_tolerance(found.loads, tolerance)
     mean = sum(agents) / len(agents)
     assert all(found.loads[move.node] > mean for move in found.moves), "only who has more than the mean gives"
 
 
 @settings(deadline=None)
 @given(agents=counts, tolerance=st.floats(0.01, 0.5), batch=st.integers(1, 60))
-def test_plans_carried_out_converge_and_never_turn_back(
+def test_executed_plans_converge_and_never_reverse_a_move(
     agents: list[int], tolerance: float, batch: int
 ) -> None:
     """Equal agents that always choose the node with the lowest load."""
     now = dict(enumerate(agents))
     gave: set[int] = set()
-    before = unevenness({str(key): float(value) for key, value in now.items()})
+    before = compute_unevenness({str(key): float(value) for key, value in now.items()})
     for _ in range(sum(agents) + 1):
         nodes = nodes_of(*now.values())
-        found = plan(nodes, everybody(nodes), BalanceSettings(tolerance=tolerance, batch=batch))
+        found = plan_moves(nodes, everybody(nodes), BalanceSettings(tolerance=tolerance, batch=batch))
         if not found.moves:
             assert found.is_balanced, "it ends within the tolerance, or one agent apart"
             break
@@ -168,7 +170,7 @@ def test_plans_carried_out_converge_and_never_turn_back(
             gave.add(giver)
             took.add(taker)
         assert not gave & took, "nobody both gives and takes, now or later"
-        after = unevenness({str(key): float(value) for key, value in now.items()})
+        after = compute_unevenness({str(key): float(value) for key, value in now.items()})
         assert after < before, "each batch brings the nodes closer"
         before = after
     else:
@@ -176,9 +178,9 @@ def test_plans_carried_out_converge_and_never_turn_back(
     assert sum(now.values()) == sum(agents)
 
 
-def test_what_keeps_agents_where_they_are() -> None:
+def test_an_unhealthy_cluster_blocks_rebalancing_with_a_reason() -> None:
     well = Health(has_quorum=True, elected_for_s=61, takers=3)
-    assert blocker(well) is None
+    assert find_move_blocker(well) is None
     for sick, word in (
         (Health(has_quorum=False, elected_for_s=99, takers=3), "lost the majority"),
         (
@@ -194,55 +196,55 @@ def test_what_keeps_agents_where_they_are() -> None:
         (Health(has_quorum=True, elected_for_s=99, takers=1), "fewer than two"),
         (Health(has_quorum=True, elected_for_s=59.6, takers=3), "less than a minute ago: try again in 0 s"),
     ):
-        assert word in (blocker(sick) or "")
+        assert word in (find_move_blocker(sick) or "")
 
 
-def test_a_batch_is_followed_to_its_end_and_judged() -> None:
+def test_a_batch_is_tracked_to_completion_and_evaluated() -> None:
     state = BalanceState(has_landed=True, pause_s=60)
     at = {agent: AgentPlacement("a", f"s{agent}") for agent in "1234"}
-    state = started(state, [Move(agent, "a") for agent in "1234"], at, 10.0, 0)
+    state = start_batch(state, [Move(agent, "a") for agent in "1234"], at, 10.0, 0)
     assert not may_move(state, "1", 1) and may_move(state, "9", 1)
-    assert tracked(state, at, 5) == state
+    assert track_batch(state, at, 5) == state
     where: dict[str, AgentPlacement] = {
         **at,
         "1": AgentPlacement("b", "x"),
         "2": AgentPlacement("a", "later"),
     }
-    state = tracked(state, where, 60)
-    assert state.moved == 1 and set(state.pinned) == {"2"} and not is_over(state, 1000)
+    state = track_batch(state, where, 60)
+    assert state.moved == 1 and set(state.pinned) == {"2"} and not is_batch_over(state, 1000)
     del where["3"]
-    state = tracked(state, where, MOVED_WITHIN_S)
+    state = track_batch(state, where, MOVED_WITHIN_S)
     assert set(state.pinned) == {"2", "3", "4"}, "who is nowhere, or where it was, cannot be moved"
-    assert not is_over(state, MOVED_WITHIN_S + 1) and is_over(state, MOVED_WITHIN_S + 8)
-    better, same = evaluated(state, 9.0, 60, 200), evaluated(state, 10.0, 60, 200)
+    assert not is_batch_over(state, MOVED_WITHIN_S + 1) and is_batch_over(state, MOVED_WITHIN_S + 8)
+    better, same = evaluate_batch(state, 9.0, 60, 200), evaluate_batch(state, 10.0, 60, 200)
     assert better.unhelpful == 0 and better.next_at == 205 and better.batch is None
     assert same.unhelpful == 1 and same.pause_s == 120 and same.next_at == 320
     assert may_move(same, "1", COOLDOWN_S) and not may_move(same, "2", COOLDOWN_S)
-    assert evaluated(started(better, [], {}, 1, 0), 0, 60, 0).unhelpful == 1, "nobody landed"
+    assert evaluate_batch(start_batch(better, [], {}, 1, 0), 0, 60, 0).unhelpful == 1, "nobody landed"
 
 
 def test_the_pause_doubles_up_to_an_hour_and_is_small_again_after_success() -> None:
     state = BalanceState(pause_s=60)
     pauses = []
     for _ in range(8):
-        state = started(state, [Move("1", "a")], {}, 5.0, 0)
-        state = evaluated(state, 5.0, 60, 0)
+        state = start_batch(state, [Move("1", "a")], {}, 5.0, 0)
+        state = evaluate_batch(state, 5.0, 60, 0)
         pauses.append(state.pause_s)
     assert pauses == [120, 240, 480, 960, 1920, 3600, 3600, 3600] and pauses[-1] == MAX_PAUSE_S
-    state = tracked(
-        started(state, [Move("1", "a")], {"1": AgentPlacement("a", "s")}, 5.0, 0),
+    state = track_batch(
+        start_batch(state, [Move("1", "a")], {"1": AgentPlacement("a", "s")}, 5.0, 0),
         {"1": AgentPlacement("b", "t")},
         1,
     )
-    assert evaluated(state, 1.0, 60, 0).pause_s == 60
+    assert evaluate_batch(state, 1.0, 60, 0).pause_s == 60
 
 
 def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(balance_course, "MAX_REMEMBERED", 3)
     state = BalanceState(pause_s=60)
     for number in range(5):
-        state = started(state, [Move(str(number), "a")], {}, 5.0, number)
-        state = tracked(state, {}, number + MOVED_WITHIN_S)
+        state = start_batch(state, [Move(str(number), "a")], {}, 5.0, number)
+        state = track_batch(state, {}, number + MOVED_WITHIN_S)
     assert list(state.cooling) == list(state.pinned) == ["2", "3", "4"]
 
 
@@ -283,9 +285,7 @@ class Fleet:
 @pytest.mark.long
 @settings(max_examples=40, deadline=None)
 @given(seed=st.integers(0, 1 << 30), size=st.integers(2, 5), agents=st.integers(0, 80))
-def test_a_course_with_agents_that_go_where_they_like_comes_to_rest(
-    seed: int, size: int, agents: int
-) -> None:
+def test_rebalancing_settles_when_agents_choose_their_own_node(seed: int, size: int, agents: int) -> None:
     """Balancing ends with bounded moves and moves no agent twice in an hour, for any address lists and rates."""
     chance = random.Random(seed)
     names = [f"n{place}" for place in range(size)]
@@ -299,10 +299,10 @@ def test_a_course_with_agents_that_go_where_they_like_comes_to_rest(
     state, now = BalanceState(pause_s=60), 0.0
     batches: list[float] = []
     while now < 4 * COOLDOWN_S:
-        state = tracked(state, fleet.places(), now)
+        state = track_batch(state, fleet.places(), now)
         found = loads(fleet.nodes(names))
-        if is_over(state, now):
-            state = evaluated(state, unevenness(found), 60, now)
+        if is_batch_over(state, now):
+            state = evaluate_batch(state, compute_unevenness(found), 60, now)
         elif state.batch is None and now >= state.next_at:
             candidates = {
                 name: [
@@ -310,10 +310,10 @@ def test_a_course_with_agents_that_go_where_they_like_comes_to_rest(
                 ]
                 for name in names
             }
-            made = plan(fleet.nodes(names), candidates, how)
+            made = plan_moves(fleet.nodes(names), candidates, how)
             if made.moves:
                 assert len(made.moves) <= how.batch
-                state = started(state, made.moves, fleet.places(), unevenness(found), now)
+                state = start_batch(state, made.moves, fleet.places(), compute_unevenness(found), now)
                 batches.append(now)
                 for move in made.moves:
                     fleet.move(move.agent, move.node, now)

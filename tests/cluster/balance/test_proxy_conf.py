@@ -17,8 +17,8 @@ from garrison.cluster.balance.proxy_conf import (
     STREAM_MODULE,
     BalancedNode,
     BalancerOptions,
-    haproxy_conf,
-    nginx_conf,
+    render_haproxy_conf,
+    render_nginx_conf,
 )
 from garrison.core.errors import Refused
 
@@ -31,13 +31,13 @@ NODES = [
 IPV6_NODES = [replace(NODES[0], address="::1"), replace(NODES[1], takes_udp=True)]
 
 
-def test_agents_go_everywhere_and_enrollment_where_it_can() -> None:
-    text = nginx_conf(NODES, BalancerOptions(bind="127.0.1.120"))
+def test_agents_go_to_all_nodes_and_enrollment_only_to_nodes_that_offer_it() -> None:
+    text = render_nginx_conf(NODES, BalancerOptions(bind="127.0.1.120"))
     assert text.count("server 127.0.1.210:1514 ") == 2 and text.count("server [2001:db8::2]:1514 ") == 1
     assert text.count("server 127.0.1.210:1515 ") == 1 and "[2001:db8::2]:1515" not in text
     assert "listen 127.0.1.120:1514;" in text and "proxy_protocol on" not in text
-    assert nginx_conf(NODES, BalancerOptions(send_proxy=True)).count("proxy_protocol on;") == 3
-    text = haproxy_conf(NODES, BalancerOptions(send_proxy=True))
+    assert render_nginx_conf(NODES, BalancerOptions(send_proxy=True)).count("proxy_protocol on;") == 3
+    text = render_haproxy_conf(NODES, BalancerOptions(send_proxy=True))
     assert all(
         line.endswith(" send-proxy-v2") for line in text.splitlines() if line.startswith("    server ")
     )
@@ -47,11 +47,11 @@ def test_agents_go_everywhere_and_enrollment_where_it_can() -> None:
 
 def test_the_workers_of_nginx_count_a_nodes_connections_together() -> None:
     """Without a zone, each worker process counts the connections alone and chooses another emptiest node."""
-    text = nginx_conf(NODES, BalancerOptions())
+    text = render_nginx_conf(NODES, BalancerOptions())
     assert "zone garrison_agents" in text and "zone garrison_enrollment" in text
 
 
-@pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
+@pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
 @pytest.mark.parametrize(
     ("node", "how"),
     [
@@ -72,24 +72,26 @@ def test_the_workers_of_nginx_count_a_nodes_connections_together() -> None:
         (BalancedNode(name="a", address="10.0.0.1"), BalancerOptions(bind="a.example")),
     ],
 )
-def test_nothing_is_smuggled_in(make: Make, node: BalancedNode, how: BalancerOptions) -> None:
+def test_values_that_would_inject_configuration_are_refused(
+    make: Make, node: BalancedNode, how: BalancerOptions
+) -> None:
     with pytest.raises(Refused):
         make([node], how)
 
 
-@pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
+@pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
 def test_two_nodes_of_one_name_are_refused(make: Make) -> None:
     with pytest.raises(Refused, match="two nodes have the same name"):
         make([NODES[0], NODES[0]], BalancerOptions())
 
 
-@pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
+@pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
 def test_a_cluster_where_none_can_enroll_has_no_empty_group(make: Make) -> None:
     text = make(NODES[1:], BalancerOptions())
     assert "Enrollment: no node offers it" in text and "1515" not in text
 
 
-@pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
+@pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
 def test_a_node_that_is_down_gets_agents_when_it_is_back(make: Make) -> None:
     down = BalancedNode(name="m3", address="10.0.0.3", note="it does not run now", is_down=True)
     text = make([NODES[0], down, replace(down, name="m4", address="m4.example")], BalancerOptions())
@@ -105,27 +107,27 @@ def test_a_node_that_is_down_gets_agents_when_it_is_back(make: Make) -> None:
 
 def test_haproxy_starts_under_any_limit_on_open_files() -> None:
     """A fixed number above the limit would prevent a start by an ordinary user."""
-    assert "maxconn" not in haproxy_conf(NODES, BalancerOptions())
+    assert "maxconn" not in render_haproxy_conf(NODES, BalancerOptions())
 
 
 def test_nginx_takes_the_nodes_in_turn_because_a_broken_one_has_the_fewest_connections() -> None:
-    assert "least_conn;" not in nginx_conf(NODES, BalancerOptions())
+    assert "least_conn;" not in render_nginx_conf(NODES, BalancerOptions())
 
 
 def test_nginx_listens_for_datagrams_only_where_a_node_takes_them() -> None:
-    udp = nginx_conf(NODES, BalancerOptions()).split("upstream garrison_agents_udp")[1]
+    udp = render_nginx_conf(NODES, BalancerOptions()).split("upstream garrison_agents_udp")[1]
     assert "listen 0.0.0.0:1514 udp reuseport;" in udp and "[2001:db8::2]" not in udp
-    assert "udp" not in nginx_conf(NODES[1:], BalancerOptions())
+    assert "udp" not in render_nginx_conf(NODES[1:], BalancerOptions())
 
 
-def test_haproxy_ends_connections_only_where_the_check_outlives_a_drain() -> None:
-    lines = haproxy_conf(NODES, BalancerOptions()).splitlines()
+def test_haproxy_closes_connections_only_if_its_check_survives_a_drain() -> None:
+    lines = render_haproxy_conf(NODES, BalancerOptions()).splitlines()
     ending, backup = [line for line in lines if "on-marked-down shutdown-sessions" in line]
     assert " backup track worker-1 " in backup and backup.endswith('agent-send "weight backup\\n"')
     assert "server worker-1 " in ending and "check port 1515 " in ending
 
 
-@pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
+@pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
 def test_the_text_does_not_depend_on_the_order_of_the_nodes(make: Make) -> None:
     how = BalancerOptions(hash_by_client=True)
     assert make(NODES, how) == make(NODES[::-1], how)
@@ -134,31 +136,31 @@ def test_the_text_does_not_depend_on_the_order_of_the_nodes(make: Make) -> None:
 def test_a_server_keeps_its_id_when_other_nodes_come_and_no_two_share_one() -> None:
     def ids(names: list[str]) -> dict[str, str]:
         nodes = [BalancedNode(name=name, address="10.0.0.1") for name in names]
-        return dict(re.findall(r"server (\S+) \S+ id (\d+)", haproxy_conf(nodes, BalancerOptions())))
+        return dict(re.findall(r"server (\S+) \S+ id (\d+)", render_haproxy_conf(nodes, BalancerOptions())))
 
     assert ids(["b", "c"]).items() < ids(["a", "b", "c"]).items()
     assert len(set(ids([f"node{number}" for number in range(3000)]).values())) == 3000
 
 
-def test_agents_go_to_the_emptiest_node_or_always_to_the_same() -> None:
-    assert "hash $remote_addr consistent;" in nginx_conf(NODES, BalancerOptions(hash_by_client=True))
-    assert "balance leastconn" in haproxy_conf(NODES, BalancerOptions())
-    assert "balance source" in haproxy_conf(NODES, BalancerOptions(hash_by_client=True))
+def test_the_balancer_uses_least_connections_or_a_client_hash() -> None:
+    assert "hash $remote_addr consistent;" in render_nginx_conf(NODES, BalancerOptions(hash_by_client=True))
+    assert "balance leastconn" in render_haproxy_conf(NODES, BalancerOptions())
+    assert "balance source" in render_haproxy_conf(NODES, BalancerOptions(hash_by_client=True))
 
 
 @given(st.text(max_size=12), st.text(max_size=12), st.text(max_size=12))
-def test_whatever_a_node_calls_itself_no_line_is_added(name: str, address: str, bind: str) -> None:
-    plain = nginx_conf([BalancedNode(name="a", address="10.0.0.1")], BalancerOptions()).count("\n")
+def test_no_node_name_can_inject_a_configuration_line(name: str, address: str, bind: str) -> None:
+    plain = render_nginx_conf([BalancedNode(name="a", address="10.0.0.1")], BalancerOptions()).count("\n")
     try:
-        text = nginx_conf([BalancedNode(name=name, address=address)], BalancerOptions(bind=bind))
+        text = render_nginx_conf([BalancedNode(name=name, address=address)], BalancerOptions(bind=bind))
     except Refused:
         return
     assert text.count("\n") == plain and text.count("{") == text.count("}") == 6
 
 
-def test_without_nodes_there_is_nothing_to_balance() -> None:
+def test_an_empty_node_list_is_refused() -> None:
     with pytest.raises(Refused, match="no node is alive"):
-        nginx_conf([], BalancerOptions())
+        render_nginx_conf([], BalancerOptions())
 
 
 @pytest.mark.skipif(
@@ -173,13 +175,13 @@ def test_without_nodes_there_is_nothing_to_balance() -> None:
         ([NODES[0], replace(NODES[1], closed="this node is drained: so it is")], BalancerOptions()),
     ],
 )
-def test_nginx_takes_the_configuration(
+def test_nginx_accepts_the_configuration(
     nodes: list[BalancedNode], how: BalancerOptions, tmp_path: Path
 ) -> None:
     nginx = shutil.which("nginx", path="/usr/sbin:/usr/bin")
     assert nginx is not None
     conf = tmp_path / "nginx.conf"
-    conf.write_text(nginx_conf(nodes, replace(how, folder=tmp_path)))
+    conf.write_text(render_nginx_conf(nodes, replace(how, folder=tmp_path)))
     done = subprocess.run(
         [nginx, "-t", "-e", tmp_path / "e.log", "-c", conf], capture_output=True, text=True, check=False
     )
@@ -192,21 +194,21 @@ def test_nginx_takes_the_configuration(
 @pytest.mark.parametrize(
     "how", [BalancerOptions(), BalancerOptions(bind="::", hash_by_client=True, send_proxy=True)]
 )
-def test_haproxy_takes_the_configuration(how: BalancerOptions, tmp_path: Path) -> None:
+def test_haproxy_accepts_the_configuration(how: BalancerOptions, tmp_path: Path) -> None:
     haproxy = shutil.which("haproxy", path="/usr/sbin:/usr/bin")
     assert haproxy is not None
     conf = tmp_path / "haproxy.cfg"
     nodes = [*IPV6_NODES, replace(NODES[0], name="w.3", closed="this node is drained: so it is")]
-    conf.write_text(haproxy_conf(nodes, replace(how, folder=tmp_path)))
+    conf.write_text(render_haproxy_conf(nodes, replace(how, folder=tmp_path)))
     done = subprocess.run([haproxy, "-c", "-f", conf], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
 
 
-@pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
-def test_a_node_that_takes_no_agents_stands_there_and_is_not_used(make: Make) -> None:
+@pytest.mark.parametrize("make", [render_nginx_conf, render_haproxy_conf])
+def test_a_node_that_accepts_no_agents_is_listed_but_disabled(make: Make) -> None:
     nodes = [NODES[0], replace(NODES[1], closed="drained\nlisten evil", can_enroll=True)]
     text = make(nodes, BalancerOptions())
-    mark = " down;  # worker-2, drained" if make is nginx_conf else " disabled  # drained"
+    mark = " down;  # worker-2, drained" if make is render_nginx_conf else " disabled  # drained"
     (line,) = [line for line in text.splitlines() if "[2001:db8::2]:1514" in line]
     assert mark in line and "evil" in line, "a text of another node starts no line of its own"
     assert "[2001:db8::2]:1515" in text and " down" not in text.split("[2001:db8::2]:1515")[1]

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.cluster.balance.rate import Rate, shown_rate
+from garrison.cluster.balance.rate import Rate, round_rate
 
 
-def test_a_steady_stream_is_told_as_it_is_and_a_burst_fades() -> None:
+def test_a_steady_rate_is_reported_exactly_and_a_burst_decays() -> None:
     rate = Rate()
     assert rate.feed(1000, 0) == 0
     for second in range(1, 10):
@@ -39,5 +39,5 @@ def test_the_rate_follows_the_agents_at_once() -> None:
 @pytest.mark.parametrize(
     ("rate", "shown"), [(0, 0), (0.09, 0), (0.123, 0.12), (9.96, 10), (12.34, 12), (1234.5, 1200)]
 )
-def test_two_digits_count(rate: float, shown: float) -> None:
-    assert shown_rate(rate) == shown
+def test_the_rate_is_rounded_to_two_significant_digits(rate: float, shown: float) -> None:
+    assert round_rate(rate) == shown

@@ -119,7 +119,7 @@ def play(scene: Coroutine[Any, Any, None]) -> None:
     asyncio.run(scene)
 
 
-def test_asked_for_it_goes_on_until_the_nodes_are_balanced() -> None:
+def test_a_requested_rebalance_continues_until_the_nodes_are_balanced() -> None:
     async def scene() -> None:
         world = World({"a": 60, "b": 0, "c": 0})
         await world.steady()
@@ -138,7 +138,7 @@ def test_asked_for_it_goes_on_until_the_nodes_are_balanced() -> None:
     play(scene())
 
 
-def test_configured_it_looks_by_itself_and_rests_when_all_is_well() -> None:
+def test_automatic_rebalancing_starts_by_itself_and_idles_when_balanced() -> None:
     async def scene() -> None:
         world = World({"a": 30, "b": 0}, BalanceConfig(enabled=True, interval_s=60, batch_size=10))
         await world.live(58)
@@ -168,7 +168,7 @@ def test_configured_it_looks_by_itself_and_rests_when_all_is_well() -> None:
         (lambda world: world.maximum.update({"b": 0, "c": 0}), "fewer than two"),
     ],
 )
-def test_nobody_is_moved_while_the_cluster_is_unwell(spoil: Callable[[World], None], word: str) -> None:
+def test_no_agent_is_moved_while_the_cluster_is_unhealthy(spoil: Callable[[World], None], word: str) -> None:
     async def scene() -> None:
         world = World({"a": 60, "b": 0, "c": 3})
         await world.steady()
@@ -195,7 +195,7 @@ def test_a_node_that_is_gone_for_long_counts_as_removed() -> None:
     play(scene())
 
 
-def test_behind_a_hash_one_agent_is_moved_and_the_reason_is_named() -> None:
+def test_with_a_hash_balancer_one_agent_is_moved_and_the_reason_is_named() -> None:
     async def scene() -> None:
         world = World({"a": 30, "b": 0})
         await world.steady()
@@ -228,7 +228,7 @@ def test_a_batch_that_comes_back_is_followed_by_one_agent_only() -> None:
     play(scene())
 
 
-def test_nodes_that_give_agents_away_pass_on_those_of_each_other() -> None:
+def test_source_nodes_redirect_the_agents_moved_from_each_other() -> None:
     async def scene() -> None:
         world = World({"a": 6, "b": 6, "c": 0})
         await world.steady()
@@ -240,7 +240,7 @@ def test_nodes_that_give_agents_away_pass_on_those_of_each_other() -> None:
     play(scene())
 
 
-def test_what_does_not_help_is_tried_more_and_more_seldom() -> None:
+def test_ineffective_moves_are_retried_with_backoff() -> None:
     async def scene() -> None:
         world = World({"a": 200, "b": 0}, BalanceConfig(enabled=True, interval_s=10, batch_size=5))
         await world.steady()
@@ -254,7 +254,7 @@ def test_what_does_not_help_is_tried_more_and_more_seldom() -> None:
     play(scene())
 
 
-def test_a_node_that_does_not_obey_is_no_disaster(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_node_that_fails_to_move_agents_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     async def scene() -> None:
         world = World({"a": 30, "b": 0})
         await world.steady()
@@ -283,7 +283,7 @@ def test_a_master_that_loses_its_lease_stops() -> None:
     play(scene())
 
 
-def test_agents_that_know_the_order_go_first_and_of_them_who_came_last() -> None:
+def test_agents_that_support_reconnect_move_first_and_newest_first() -> None:
     async def scene() -> None:
         world = World({"a": 0, "b": 0})
         for agent, version, since in (

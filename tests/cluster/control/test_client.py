@@ -11,15 +11,15 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cluster.control.client import SOCKET, NotRunning, ask, exchange
+from garrison.cluster.control.client import SOCKET, NotRunning, call_control_socket, exchange
 from garrison.cluster.rpc.status import ClusterStatus, ShowClusterStatus
 from garrison.cluster.status.report import NodeReport
-from garrison.core.rpc import plain
+from garrison.core.rpc import to_json_values
 from garrison.core.unix_path import short_socket_path
 from tests.support.questions import filled
 
 
-def test_a_folder_that_is_no_home_and_a_node_that_does_not_run(tmp_path: Path) -> None:
+def test_a_wrong_home_and_a_stopped_node_give_clear_errors(tmp_path: Path) -> None:
     with pytest.raises(NotRunning, match="is not a home folder of a node: give --home, or set GARRISON_HOME"):
         exchange(tmp_path, "status")
     (tmp_path / "etc").mkdir()
@@ -29,7 +29,7 @@ def test_a_folder_that_is_no_home_and_a_node_that_does_not_run(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("words", [["restore", "x"], ["import-keys", "x"], ["import-home", "x"], ["cluster", "config", "push", "x"]])  # fmt: skip
-def test_a_file_that_is_not_there_is_told_in_one_sentence(
+def test_a_missing_file_is_reported_in_one_sentence(
     words: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -38,10 +38,10 @@ def test_a_file_that_is_not_there_is_told_in_one_sentence(
     assert said.startswith("ERROR: ") and "x" in said and "Errno" not in said and said.count("\n") == 1
 
 
-def test_texts_of_peers_in_an_answer_command_no_terminal(tmp_path: Path) -> None:
+def test_control_characters_in_a_peer_response_are_escaped(tmp_path: Path) -> None:
     (tmp_path / "queue/sockets").mkdir(parents=True)
     report = NodeReport(name="a\x1b[2J\u009b1m", at=5, version="\x1b" * 400, problems=("two\n\tlines",))
-    answer = {"data": plain(filled({"view": {"nodes": [{"report": report}]}}, ClusterStatus))}
+    answer = {"data": to_json_values(filled({"view": {"nodes": [{"report": report}]}}, ClusterStatus))}
     with (
         socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as server,
         short_socket_path(tmp_path / SOCKET) as name,
@@ -57,6 +57,6 @@ def test_texts_of_peers_in_an_answer_command_no_terminal(tmp_path: Path) -> None
 
         thread = threading.Thread(target=serve)
         thread.start()
-        shown = ask(tmp_path, ShowClusterStatus()).view.nodes[0].report
+        shown = call_control_socket(tmp_path, ShowClusterStatus()).view.nodes[0].report
         assert shown == replace(report, name=r"a\x1b[2J\x9b1m", version=r"\x1b" * 400)
         thread.join()

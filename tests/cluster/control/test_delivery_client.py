@@ -59,6 +59,6 @@ def test_a_fleet_on_two_nodes_is_reached_by_a_few_calls() -> None:
     asyncio.run(play())
 
 
-def test_batches() -> None:
+def test_items_are_split_into_batches_of_the_given_size() -> None:
     assert list(batched(range(5), 2)) == [[0, 1], [2, 3], [4]]
     assert list(batched([], 2)) == []

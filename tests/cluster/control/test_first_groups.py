@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from garrison.cluster.control.first_groups import first_groups
+from garrison.cluster.control.first_groups import choose_initial_groups
 from garrison.filesync.merge import FileBundle
 
 BUNDLES = {("web",): FileBundle(data=b"", md5="aa"), ("web", "db"): FileBundle(data=b"", md5="bb")}
 
 
-def test_the_files_that_an_agent_has_tell_its_former_groups() -> None:
+def test_the_bundle_checksum_of_an_agent_identifies_its_former_groups() -> None:
     known = [("gone",), ("web",), (), ("web", "db")]
-    assert first_groups("aa", known, BUNDLES.get) == ("web",)
-    assert first_groups("bb", known, BUNDLES.get) == ("web", "db")
+    assert choose_initial_groups("aa", known, BUNDLES.get) == ("web",)
+    assert choose_initial_groups("bb", known, BUNDLES.get) == ("web", "db")
     for unknown in ("cc", "x", None):
-        assert first_groups(unknown, known, BUNDLES.get) == ("default",)
+        assert choose_initial_groups(unknown, known, BUNDLES.get) == ("default",)

@@ -15,7 +15,7 @@ from garrison.cluster.control.server import ControlServer
 from garrison.cluster.rpc.agents import AddAgent
 from garrison.cluster.rpc.nodes import ShowRole
 from garrison.core.errors import ClusterUnavailable, CoordinationError, Refused, StoreError
-from garrison.core.rpc import Request, plain
+from garrison.core.rpc import Request, to_json_values
 
 
 def ask(line: bytes, error: Exception | None = None) -> Any:
@@ -35,7 +35,7 @@ def echoed(**arguments: Any) -> Any:
 
 
 def test_missing_members_have_defaults_and_unknown_ones_are_ignored() -> None:
-    assert echoed(name="web", later=1) == {"data": plain(AddAgent("web"))}
+    assert echoed(name="web", later=1) == {"data": to_json_values(AddAgent("web"))}
     assert ask(b'{"command":"fail"}') == {"data": {}}
 
 
@@ -53,7 +53,7 @@ def test_errors_carry_their_number(error: Exception, code: int) -> None:
 
 
 @given(st.binary(max_size=200))
-def test_any_question_gets_an_answer(question: bytes) -> None:
+def test_any_request_gets_a_response(question: bytes) -> None:
     found = ask(question)
     assert "data" in found or found["error"]["code"] == 1000
 
@@ -83,5 +83,5 @@ def test_arguments_of_a_wrong_type_are_refused_by_name(value: Any) -> None:
 
 
 @pytest.mark.parametrize("name", ["\ud800", "é\n"])
-def test_every_text_can_be_written(name: str) -> None:
+def test_any_text_round_trips_through_the_control_socket(name: str) -> None:
     assert echoed(name=name)["data"]["name"] == name

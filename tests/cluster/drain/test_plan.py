@@ -21,8 +21,8 @@ from garrison.cluster.drain.plan import (
     MIN_PAUSE_S,
     DrainState,
     DrainView,
-    blocker,
-    next_batch,
+    find_drain_blocker,
+    plan_next_batch,
 )
 from garrison.cluster.drain.service import Draining
 from garrison.cluster.drain.store import DrainMark, DrainMarks, decode_mark, encode_mark
@@ -49,57 +49,69 @@ FULL_DISK = NodeInfo(name="w4", closed="the disk is full", address="", most_agen
         (111, [W2, W3, FULL_DISK], "it has 111 agents, and the others (w2, w3) have room for 110"),
     ],
 )
-def test_who_may_be_drained(agents: int, neighbors: list[NodeInfo], expected: str | None) -> None:
-    assert blocker(agents, neighbors) == expected
+def test_a_drain_is_blocked_unless_other_nodes_can_take_the_agents(
+    agents: int, neighbors: list[NodeInfo], expected: str | None
+) -> None:
+    assert find_drain_blocker(agents, neighbors) == expected
 
 
-def test_a_batch_is_what_the_others_can_greet_and_hold() -> None:
+def test_a_batch_is_limited_by_the_admission_rate_and_capacity_of_other_nodes() -> None:
     here = [f"{number:03}" for number in range(200)]
-    batch, drain_state = next_batch(DrainView(now=0, here=here, arrived=(), neighbors=[W2, W3]), DrainState())
+    batch, drain_state = plan_next_batch(
+        DrainView(now=0, here=here, arrived=(), neighbors=[W2, W3]), DrainState()
+    )
     assert batch == tuple(here[: 2 * BATCH_OF_NEIGHBOR]) and drain_state.under_way == len(batch)
     left = here[len(batch) :]
-    assert next_batch(DrainView(now=0.5, here=left, arrived=(), neighbors=[W2]), drain_state)[0] == (), (
+    assert plan_next_batch(DrainView(now=0.5, here=left, arrived=(), neighbors=[W2]), drain_state)[0] == (), (
         "at its pace"
     )
-    batch, _ = next_batch(DrainView(now=MIN_PAUSE_S, here=left, arrived=(), neighbors=[W3]), drain_state)
+    batch, _ = plan_next_batch(DrainView(now=MIN_PAUSE_S, here=left, arrived=(), neighbors=[W3]), drain_state)
     assert batch == (), "who is under way takes up room"
-    batch, _ = next_batch(
+    batch, _ = plan_next_batch(
         DrainView(now=MIN_PAUSE_S, here=left, arrived=(), neighbors=[FULL_DISK]), drain_state
     )
     assert batch == ()
-    batch, _ = next_batch(
+    batch, _ = plan_next_batch(
         DrainView(now=MIN_PAUSE_S, here=left, arrived=(), neighbors=[], is_forced=True), drain_state
     )
     assert len(batch) == BATCH_OF_NEIGHBOR, "by force without anybody who takes them"
 
 
 def test_an_agent_that_stays_is_asked_again_later() -> None:
-    _, drain_state = next_batch(DrainView(now=0, here=["1"], arrived=(), neighbors=[W2]), DrainState())
+    _, drain_state = plan_next_batch(DrainView(now=0, here=["1"], arrived=(), neighbors=[W2]), DrainState())
     assert (
-        next_batch(DrainView(now=ASK_AGAIN_S - 1, here=["1"], arrived=(), neighbors=[W2]), drain_state)[0]
+        plan_next_batch(DrainView(now=ASK_AGAIN_S - 1, here=["1"], arrived=(), neighbors=[W2]), drain_state)[
+            0
+        ]
         == ()
     )
-    assert next_batch(DrainView(now=ASK_AGAIN_S, here=["1"], arrived=(), neighbors=[W2]), drain_state)[0] == (
-        "1",
-    )
+    assert plan_next_batch(DrainView(now=ASK_AGAIN_S, here=["1"], arrived=(), neighbors=[W2]), drain_state)[
+        0
+    ] == ("1",)
 
 
 def test_agents_that_arrive_nowhere_slow_the_rest_down() -> None:
     here = [str(number) for number in range(60)]
-    batch, drain_state = next_batch(DrainView(now=0, here=here, arrived=(), neighbors=[W2]), DrainState())
+    batch, drain_state = plan_next_batch(
+        DrainView(now=0, here=here, arrived=(), neighbors=[W2]), DrainState()
+    )
     rest = here[len(batch) :]
     now = ARRIVES_WITHIN_S
-    batch, drain_state = next_batch(DrainView(now=now, here=rest, arrived=(), neighbors=[W2]), drain_state)
+    batch, drain_state = plan_next_batch(
+        DrainView(now=now, here=rest, arrived=(), neighbors=[W2]), drain_state
+    )
     assert (
         batch == ()
         and drain_state.pause_s == 2 * MIN_PAUSE_S
         and drain_state.strayed_count == BATCH_OF_NEIGHBOR
     )
-    batch, drain_state = next_batch(
+    batch, drain_state = plan_next_batch(
         DrainView(now=now + 2 * MIN_PAUSE_S, here=rest, arrived=(), neighbors=[W2]), drain_state
     )
     assert len(batch) == BATCH_OF_NEIGHBOR
-    _, drain_state = next_batch(DrainView(now=now + 10, here=[], arrived=here, neighbors=[W2]), drain_state)
+    _, drain_state = plan_next_batch(
+        DrainView(now=now + 10, here=[], arrived=here, neighbors=[W2]), drain_state
+    )
     assert (
         drain_state.strayed_count == 0
         and drain_state.moved == 2 * BATCH_OF_NEIGHBOR
@@ -115,7 +127,7 @@ def test_agents_that_arrive_nowhere_slow_the_rest_down() -> None:
     travel_s=st.integers(0, 100),
     stubborn=st.integers(0, 5),
 )
-def test_a_drain_ends_and_never_asks_more_than_fits(
+def test_a_drain_terminates_and_never_exceeds_the_capacity_of_other_nodes(
     agents: int, rooms: list[int], travel_s: int, stubborn: int
 ) -> None:
     """Agents need some time to reach another node, and some must be asked twice."""
@@ -131,7 +143,7 @@ def test_a_drain_ends_and_never_asks_more_than_fits(
         neighbors = [NodeInfo(name="all", address="", most_agents=free)] + [
             NodeInfo(name=f"w{n}", address="", most_agents=0) for n in rooms[1:]
         ]
-        batch, drain_state = next_batch(
+        batch, drain_state = plan_next_batch(
             DrainView(now=now, here=here, arrived=arrived, neighbors=neighbors), drain_state
         )
         assert len(batch) <= BATCH_OF_NEIGHBOR * len(neighbors)
@@ -152,12 +164,12 @@ def test_a_drain_ends_and_never_asks_more_than_fits(
 @pytest.mark.parametrize(
     "text", [b"", b"[]", b"{}", b'{"at":"x"}', b'{"at":true}', b'{"at":1,"forced":1}', b"\xff"]
 )
-def test_a_mark_of_another_form_is_refused(text: bytes) -> None:
+def test_a_malformed_drain_mark_is_refused(text: bytes) -> None:
     with pytest.raises(PeerError):
         decode_mark(text)
 
 
-def test_a_mark_travels() -> None:
+def test_a_drain_mark_round_trips_and_ignores_unknown_fields() -> None:
     mark = DrainMark(at=1.5, forced=True)
     assert decode_mark(encode_mark(mark)) == mark
     assert decode_mark(b'{"at":3,"later":"member"}') == DrainMark(at=3)
@@ -216,7 +228,9 @@ def play(scene: Coroutine[Any, Any, None]) -> None:
     asyncio.run(scene)
 
 
-def test_a_mark_empties_the_node_and_outlives_it(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_drain_mark_empties_the_node_and_survives_a_restart(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     caplog.set_level(logging.INFO)
 
     async def scene() -> None:
@@ -258,7 +272,7 @@ def test_a_mark_empties_the_node_and_outlives_it(tmp_path: Path, caplog: pytest.
     play(scene())
 
 
-def test_a_damaged_mark_or_copy_is_passed_over(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_damaged_mark_or_copy_is_ignored(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     async def scene() -> None:
         clock = FakeClock()
         hub = Hub(clock)
@@ -276,7 +290,7 @@ def test_a_damaged_mark_or_copy_is_passed_over(tmp_path: Path, caplog: pytest.Lo
     play(scene())
 
 
-def test_a_copy_that_cannot_be_written_is_told(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_copy_that_cannot_be_written_is_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     async def scene() -> None:
         clock = FakeClock()
         hub = Hub(clock)

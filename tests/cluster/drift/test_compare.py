@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from garrison.cli.cluster.drift import drift_lines
+from garrison.cli.cluster.drift import format_drift
 from garrison.cluster.drift.commands import DriftCommands
-from garrison.cluster.drift.compare import Drift, NodeSettings, drift_of, masked
+from garrison.cluster.drift.compare import Drift, NodeSettings, compute_drift, mask_secret_settings
 from garrison.cluster.rpc.configuration import ShowDrift
 from garrison.cluster.settings.versions import NOTHING
 from garrison.config.settings import (
@@ -18,12 +18,12 @@ from garrison.config.settings import (
     MAX_VALUE,
     Setting,
     is_secret,
-    is_shown,
-    settings_of_options,
+    is_value_visible,
+    parse_internal_settings,
     settings_of_xml,
 )
 from garrison.core.errors import PeerError
-from garrison.core.rpc import convert, encode, plain
+from garrison.core.rpc import convert, encode, to_json_values
 from tests.support.clock import SeededEntropy
 from tests.support.memory_coordination import Hub
 from tests.support.played import played
@@ -57,12 +57,14 @@ def node(
     files = [("etc/ossec.conf", settings_of_xml(text % (name, key), "etc/ossec.conf"))]
     if pushed:
         files.append(("pushed v3", settings_of_xml(pushed, "")))
-    return NodeSettings(node=name, files=tuple((file, masked(settings, nonce)) for file, settings in files))
+    return NodeSettings(
+        node=name, files=tuple((file, mask_secret_settings(settings, nonce)) for file, settings in files)
+    )
 
 
 def shown(drift: Drift, *, shows_all: bool = False) -> str:
     answer = replace(drift, nodes=("n1", "n2"))
-    return "\n".join(drift_lines(answer, shows_all=shows_all))
+    return "\n".join(format_drift(answer, shows_all=shows_all))
 
 
 def paths_of(text: str) -> dict[str, tuple[str, int]]:
@@ -74,11 +76,11 @@ def test_settings_have_paths_and_lines() -> None:
     assert found["global/logall"] == ("yes", 3)
     assert found["cluster/nodes/node[b]"] == ("b", 11)
     assert found["remote[2]/port"] == ("514", 17) and found["remote[2]@protocol"] == ("x", 17)
-    options = settings_of_options("# words\nmonitord.sign = 1\nnonsense\n")
+    options = parse_internal_settings("# words\nmonitord.sign = 1\nnonsense\n")
     assert options == [Setting(path="internal/monitord.sign", value="1", line=2)]
 
 
-def test_settings_are_told_apart_as_the_reader_takes_them() -> None:
+def test_settings_are_identified_as_the_configuration_parser_reads_them() -> None:
     two = "<ossec_config><global><logall>no</logall></global></ossec_config>\n" * 2
     assert list(paths_of(two)) == ["global/logall"] and paths_of(two)["global/logall"] == ("no", 2)
     files = "<ossec_config><localfile><location>%s</location></localfile></ossec_config>"
@@ -89,7 +91,7 @@ def test_settings_are_told_apart_as_the_reader_takes_them() -> None:
     assert paths_of(auths) == {"auth/port": ("2", 1)}, "only the last one is used"
 
 
-def test_what_is_cut_is_still_compared_whole() -> None:
+def test_truncated_values_are_still_compared_in_full() -> None:
     long = f"<ossec_config><global><x>{'a' * MAX_VALUE}%s</x></global></ossec_config>"
     values = {paths_of(long % end)["global/x"][0] for end in "bc"}
     assert len(values) == 2 and max(map(len, values)) < MAX_VALUE
@@ -99,8 +101,8 @@ def test_what_is_cut_is_still_compared_whole() -> None:
     assert texts[0][-1].path == "(the rest)" and texts[0][-1].value != texts[1][-1].value
 
 
-def test_what_may_differ_is_no_fault() -> None:
-    drift = drift_of([node("n1"), node("n2")])
+def test_an_allowed_difference_is_no_drift() -> None:
+    drift = compute_drift([node("n1"), node("n2")])
     assert [each.path for each in drift.settings] == ["cluster/node_name"] and drift.clean
     text = shown(drift)
     assert "2 nodes agree" in text and "1 settings differ, which is allowed" in text
@@ -120,18 +122,18 @@ def test_what_may_differ_is_no_fault() -> None:
         ("integration/api_key", True), ("localfile/location", True), ("labels/label[2]@key", True),
     ],
 )  # fmt: skip
-def test_the_table_of_what_may_differ(path: str, may: bool) -> None:
+def test_each_difference_is_either_allowed_or_has_a_remedy(path: str, may: bool) -> None:
     nodes = [
         NodeSettings(node=name, files=(("f", (Setting(path=path, value=name, line=1),)),))
         for name in ("a", "b")
     ]
-    (difference,) = drift_of(nodes).settings
+    (difference,) = compute_drift(nodes).settings
     assert bool(difference.may) is may and bool(difference.do) is not may
 
 
-def test_what_must_not_differ_is_told_with_its_lines_and_what_to_do() -> None:
+def test_a_forbidden_difference_is_reported_with_lines_and_a_remedy() -> None:
     odd = node("n2", CONF.replace("<logall>yes</logall>", ""))
-    drift = drift_of([node("n1"), odd, node("n3")], {"n4": "no answer"})
+    drift = compute_drift([node("n1"), odd, node("n3")], {"n4": "no answer"})
     assert not drift.clean
     text = shown(drift)
     assert "global/logall" in text and "yes    etc/ossec.conf:3" in text and "n2  not there" in text
@@ -140,30 +142,30 @@ def test_what_must_not_differ_is_told_with_its_lines_and_what_to_do() -> None:
         in text
     )
     assert "n4: no data: no answer" in text
-    between_two = {each.path: each.do for each in drift_of([node("n1"), odd]).settings}
+    between_two = {each.path: each.do for each in compute_drift([node("n1"), odd]).settings}
     assert set(between_two) == {"cluster/node_name", "global/logall"}, "an empty block says nothing"
     assert "one node or the other" in between_two["global/logall"]
 
 
-def test_what_is_pushed_overrules_and_says_so() -> None:
+def test_a_setting_overridden_by_pushed_configuration_is_marked_and_no_drift() -> None:
     pushed = "<global>\n<logall>yes</logall></global>"
     other = CONF.replace("<logall>yes", "<logall>no")
-    drift = drift_of([node("n1", pushed=pushed), node("n2", other, pushed=pushed)])
+    drift = compute_drift([node("n1", pushed=pushed), node("n2", other, pushed=pushed)])
     overruled = next(each for each in drift.settings if each.path == "global/logall")
     assert drift.clean and "overridden" in overruled.may
     assert overruled.values["n2"] == ("no", "etc/ossec.conf:3")
-    drift = drift_of([node("n1", pushed=pushed.replace("yes", "no")), node("n2")])
+    drift = compute_drift([node("n1", pushed=pushed.replace("yes", "no")), node("n2")])
     assert not drift.clean and "pushed v3:2" in shown(drift)
 
 
-def test_versions_and_what_is_not_in_use_are_told() -> None:
+def test_outdated_and_rejected_configuration_versions_are_reported() -> None:
     behind = replace(node("n1"), version=2)
     refused = replace(node("n3"), version=2, refused="version 3 does not go here")
-    drift = drift_of([behind, replace(node("n2"), version=3), refused], newest=3)
+    drift = compute_drift([behind, replace(node("n2"), version=3), refused], newest=3)
     text = shown(drift)
     assert not drift.clean and "on n1: it uses version 2, the newest is 3" in text
     assert "on n3: version 3 does not go here" in text and "configuration on n2" not in text
-    drift = drift_of([replace(node("n1"), unapplied=("<auth> needs a restart",))])
+    drift = compute_drift([replace(node("n1"), unapplied=("<auth> needs a restart",))])
     assert not drift.clean and "<auth> needs a restart" in shown(drift)
 
 
@@ -171,27 +173,27 @@ def test_shared_files_are_compared_with_each_other_and_the_cluster() -> None:
     one = replace(node("n1"), shared={"etc/rules/a.xml": "a" * 16, "etc/authd.pass": "1" * 64})
     two = replace(node("n2"), shared={"etc/rules/a.xml": "b" * 16, "etc/authd.pass": "2" * 64})
     truth = {"etc/rules/a.xml": "a" * 16, "etc/authd.pass": "1" * 64, "etc/lists/l": "c" * 16}
-    drift = drift_of([one, two], truth=truth)
+    drift = compute_drift([one, two], truth=truth)
     text = shown(drift)
     assert not drift.clean and [each.path for each in drift.files] == [
         "etc/authd.pass", "etc/lists/l", "etc/rules/a.xml",
     ]  # fmt: skip
     assert "n2         bbbbbbbbbbbb" in text and "(cluster)  aaaaaaaaaaaa" in text
     assert "(secret) A" in text and "1" * 12 not in text and "2" * 12 not in text
-    assert drift_of([one, one]).files == ()
+    assert compute_drift([one, one]).files == ()
     own = [replace(node("n1"), own={"etc/k": "x"}), replace(node("n2"), own={"etc/k": "y"})]
-    assert drift_of(own).clean and drift_of(own).files[0].may
+    assert compute_drift(own).clean and compute_drift(own).files[0].may
 
 
 def test_secrets_are_compared_and_never_shown() -> None:
     other = "f" * 32
-    drift = drift_of([node("n1"), node("n2", key=other), node("n3")])
+    drift = compute_drift([node("n1"), node("n2", key=other), node("n3")])
     key = next(each for each in drift.settings if each.path == "cluster/key")
     values = [value[0] for value in key.values.values() if value is not None]
     assert not key.may and values[0] == values[2] != values[1]
-    whole = shown(drift, shows_all=True) + json.dumps(plain(node("n1")))
+    whole = shown(drift, shows_all=True) + json.dumps(to_json_values(node("n1")))
     assert KEY not in whole and other not in whole
-    assert plain(node("n1")) != plain(node("n1", nonce=b"m" * 32)), "no answer serves twice"
+    assert to_json_values(node("n1")) != to_json_values(node("n1", nonce=b"m" * 32)), "no answer serves twice"
 
 
 @pytest.mark.parametrize(
@@ -204,21 +206,21 @@ def test_secrets_are_compared_and_never_shown() -> None:
         ("cluster/nodes/node[my|key]", False, True), ("internal/analysisd.x", False, True),
     ],
 )  # fmt: skip
-def test_what_is_a_secret(path: str, secret: bool, visible: bool) -> None:
-    assert (is_secret(path), is_shown(path)) == (secret, visible)
+def test_setting_paths_are_classified_as_secret_or_visible(path: str, secret: bool, visible: bool) -> None:
+    assert (is_secret(path), is_value_visible(path)) == (secret, visible)
 
 
-def test_values_of_unknown_sections_do_not_travel_in_their_paths() -> None:
+def test_values_of_unknown_sections_do_not_leak_through_their_paths() -> None:
     text = "<ossec_config><wodle><list>hunter2</list><node>hunter3</node></wodle></ossec_config>"
-    sent = masked(settings_of_xml(text, ""), b"n" * 32)
+    sent = mask_secret_settings(settings_of_xml(text, ""), b"n" * 32)
     assert "hunter" not in repr(sent)
 
 
-def test_answers_travel_whole_and_others_are_refused() -> None:
+def test_node_settings_round_trip_and_invalid_data_is_refused() -> None:
     sent = replace(
         node("n1"), shared={"a": "b"}, own={"k": "h"}, unapplied=("x",), version=3, refused="because"
     )
-    values = plain(sent)
+    values = to_json_values(sent)
     assert convert(values, NodeSettings) == sent
     for wrong in (
         [],
@@ -245,11 +247,11 @@ def test_answers_travel_whole_and_others_are_refused() -> None:
             convert(wrong, NodeSettings)
 
 
-def test_what_a_peer_says_cannot_steer_a_terminal() -> None:
+def test_control_characters_from_a_peer_are_escaped() -> None:
     evil = NodeSettings(
         node="n2", files=(("f\x1b[2J", (Setting(path="global/a\x1b[2J", value="\x1b]0;", line=1),)),)
     )
-    text = shown(drift_of([node("n1"), evil], {"n3": "\x1b[2J"}), shows_all=True)
+    text = shown(compute_drift([node("n1"), evil], {"n3": "\x1b[2J"}), shows_all=True)
     assert "\x1b" not in text
 
 

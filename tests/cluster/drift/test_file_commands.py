@@ -54,7 +54,7 @@ def node_of(hub: Hub, folder: Path, name: str, truth: dict[str, bytes] | None = 
 
 
 @played
-async def test_a_difference_without_the_key(tmp_path: Path) -> None:
+async def test_a_file_diff_masks_the_cluster_key(tmp_path: Path) -> None:
     hub = Hub()
     node_of(hub, tmp_path, "m2")
     asked = node_of(hub, tmp_path, "m1", {SHARED: b"<agent_config>right</agent_config>\n"})
@@ -67,7 +67,7 @@ async def test_a_difference_without_the_key(tmp_path: Path) -> None:
 
 
 @played
-async def test_what_is_not_shown(tmp_path: Path) -> None:
+async def test_a_forbidden_file_is_refused_without_showing_its_content(tmp_path: Path) -> None:
     hub = Hub()
     node_of(hub, tmp_path, "m2")
     asked = node_of(hub, tmp_path, "m1")
@@ -91,7 +91,7 @@ async def test_what_is_not_shown(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "answer", [b"[]", b"{}", b"nonsense", b'{"text": "' + b"\\n" * (MAX_LINES + 1) + b'"}']
 )
-def test_a_node_that_answers_something_else(tmp_path: Path, answer: bytes) -> None:
+def test_an_invalid_response_of_a_node_raises_an_error(tmp_path: Path, answer: bytes) -> None:
     @played
     async def scene() -> None:
         hub = Hub()

@@ -9,9 +9,9 @@ import pytest
 
 from garrison.cluster.joining.origin_store import (
     choose_engine_data,
-    finish_leaving,
-    former_notices,
+    list_former_cluster_notices,
     load_origin,
+    move_former_cluster_data,
     save_origin,
 )
 from garrison.cluster.joining.plan import Origin, Place
@@ -44,7 +44,7 @@ def leaving_home(root: Path) -> Home:
     return Home(root)
 
 
-def test_the_data_of_the_cluster_moves_and_that_of_the_node_stays_also_after_a_failed_try(
+def test_cluster_data_is_moved_and_node_data_stays_even_after_a_failed_attempt(
     tmp_path: Path,
 ) -> None:
     home = leaving_home(tmp_path)
@@ -52,21 +52,21 @@ def test_the_data_of_the_cluster_moves_and_that_of_the_node_stays_also_after_a_f
     folder.mkdir(parents=True)
     (folder / "api").touch()
     with pytest.raises(StoreError, match="cannot be moved"):
-        finish_leaving(home)
+        move_former_cluster_data(home)
     (folder / "api").unlink()
-    finish_leaving(home)
+    move_former_cluster_data(home)
     assert all(
         (folder / path).read_text() == path and not (tmp_path / path).exists() for path in OF_THE_CLUSTER
     )
     assert all((tmp_path / path).read_text() == path for path in OF_THE_NODE)
     assert [path.name for path in home.shared.iterdir()] == ["default"]
     assert load_origin(home) is None
-    assert f"garrison import-keys {folder}/etc/client.keys" in former_notices(home)[folder]
+    assert f"garrison import-keys {folder}/etc/client.keys" in list_former_cluster_notices(home)[folder]
 
 
 @pytest.mark.parametrize("has_worker", [False, True])
 @played
-async def test_a_home_without_a_record_tells_its_origin_before_a_start_overwrites_it(
+async def test_the_origin_of_a_home_without_a_record_is_derived_from_its_files(
     tmp_path: Path, has_worker: bool
 ) -> None:
     node = idle_node(tmp_path)

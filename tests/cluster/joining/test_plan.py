@@ -13,8 +13,8 @@ from garrison.cluster.joining.plan import (
     Place,
     Undecided,
     Verdict,
+    decide_join_action,
     has_foreign_engine_data,
-    judge,
     may_have_moved,
 )
 from garrison.coordination.identity.node_info import NodeInfo
@@ -73,21 +73,23 @@ FOUNDED_BY_A = Founder(address="a", lineage=THEIRS, is_done=True)
         ),
     ],
 )
-def test_the_verdict_follows_from_the_former_place_and_the_engine(
+def test_the_decision_follows_from_the_former_placement_and_the_nats_state(
     origin: Origin, present: Place, facts: EngineFacts, verdict: Verdict
 ) -> None:
     assert may_have_moved(origin.place, present)
-    assert judge(origin, OURS, present, facts, is_candidate=True) is verdict
+    assert decide_join_action(origin, OURS, present, facts, is_candidate=True) is verdict
 
 
-def test_a_new_key_alone_or_an_engine_of_its_own_is_never_a_move() -> None:
+def test_a_new_key_alone_or_its_own_nats_server_is_never_a_cluster_change() -> None:
     assert not may_have_moved(place("x"), place("x", key="new"))
     assert not may_have_moved(place("xyz", "x"), place("x", "x", key="new"))
 
 
 def test_a_later_candidate_waits_for_the_first_one_and_then_gives_way() -> None:
     def verdict(founder: Founder | None) -> Verdict | Undecided:
-        return judge(ALONE, OURS, place("abc", "b"), EngineFacts(founder=founder), is_candidate=True)
+        return decide_join_action(
+            ALONE, OURS, place("abc", "b"), EngineFacts(founder=founder), is_candidate=True
+        )
 
     assert "it waits for a, which comes before it" in str(verdict(None))
     assert "it waits for the data of a" in str(verdict(replace(FOUNDED_BY_A, is_done=False)))
@@ -97,8 +99,10 @@ def test_a_later_candidate_waits_for_the_first_one_and_then_gives_way() -> None:
 
 def test_a_member_of_type_worker_founds_nothing_and_keeps_its_data_until_there_is_a_master() -> None:
     present = place("bcd", "b")
-    assert "waits for the first master" in str(judge(ALONE, OURS, present, EngineFacts(), is_candidate=False))
-    assert judge(ALONE, OURS, present, engine("c"), is_candidate=False) is Verdict.SET_ASIDE
+    assert "waits for the first master" in str(
+        decide_join_action(ALONE, OURS, present, EngineFacts(), is_candidate=False)
+    )
+    assert decide_join_action(ALONE, OURS, present, engine("c"), is_candidate=False) is Verdict.SET_ASIDE
 
 
 def test_engine_data_is_foreign_only_with_another_key_and_other_companions() -> None:
@@ -109,12 +113,12 @@ def test_engine_data_is_foreign_only_with_another_key_and_other_companions() -> 
 
 def test_a_founder_that_crashed_after_its_last_write_keeps_its_data() -> None:
     facts = replace(engine("abc"), founder=Founder(address="b", lineage=OURS, is_done=True))
-    assert judge(ALONE, OURS, place("abc", "b"), facts, is_candidate=True) is Verdict.KEEP
+    assert decide_join_action(ALONE, OURS, place("abc", "b"), facts, is_candidate=True) is Verdict.KEEP
 
 
 def test_a_manager_that_replaces_a_dismissed_member_does_not_found_the_cluster_again() -> None:
     facts = replace(engine("cd"), is_formed=True)
-    assert judge(ALONE, OURS, place("bcd", "b"), facts, is_candidate=True) is Verdict.SET_ASIDE
+    assert decide_join_action(ALONE, OURS, place("bcd", "b"), facts, is_candidate=True) is Verdict.SET_ASIDE
 
 
 @pytest.mark.parametrize(("has_agents", "verdict"), [(False, Verdict.FOUND), (True, Verdict.SET_ASIDE)])
@@ -122,17 +126,20 @@ def test_the_last_of_five_members_founds_the_cluster_unless_that_has_agents(
     has_agents: bool, verdict: Verdict
 ) -> None:
     facts = replace(engine("cdef"), has_agents=has_agents)
-    assert judge(ALONE, OURS, place("bcdef", "b"), facts, is_candidate=True) is verdict
+    assert decide_join_action(ALONE, OURS, place("bcdef", "b"), facts, is_candidate=True) is verdict
 
 
-def test_a_worker_keeps_its_data_for_an_empty_master_that_started_before_the_former_one_stopped() -> None:
-    assert judge(WORKER, OURS, place("y"), engine("y", since=50.0), is_candidate=False) is Verdict.KEEP
+def test_a_worker_keeps_its_data_if_an_empty_master_overlapped_with_the_former_one() -> None:
+    assert (
+        decide_join_action(WORKER, OURS, place("y"), engine("y", since=50.0), is_candidate=False)
+        is Verdict.KEEP
+    )
 
 
 @pytest.mark.parametrize("own", ["w", None])
 def test_a_worker_waits_until_its_master_has_filled_the_new_engine_or_has_declined(own: str | None) -> None:
     def verdict(facts: EngineFacts) -> Verdict | Undecided:
-        return judge(WORKER, OURS, place("wxz", own), facts, is_candidate=False)
+        return decide_join_action(WORKER, OURS, place("wxz", own), facts, is_candidate=False)
 
     assert "it waits for the data of x" in str(verdict(engine("wz")))
     assert verdict(EngineFacts(founder=Founder(address="x", lineage=OURS, is_done=True))) is Verdict.KEEP
@@ -141,4 +148,4 @@ def test_a_worker_waits_until_its_master_has_filled_the_new_engine_or_has_declin
 
 def test_a_founder_does_not_wait_for_a_member_that_waits_for_it() -> None:
     facts = EngineFacts(declined=frozenset("a"))
-    assert judge(ALONE, OURS, place("abc", "b"), facts, is_candidate=True) is Verdict.FOUND
+    assert decide_join_action(ALONE, OURS, place("abc", "b"), facts, is_candidate=True) is Verdict.FOUND

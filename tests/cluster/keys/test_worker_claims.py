@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 import pytest
 from msgspec.structs import replace
 
-from garrison.cluster.keys.worker_claims import WorkerClaims, may_take
+from garrison.cluster.keys.worker_claims import WorkerClaims, may_claim_agent
 from garrison.coordination.gateway.server import Gateway
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.identity.restricted_nodes import RestrictedNode
@@ -91,7 +91,7 @@ class Cluster:
         await until(is_so, what=f"all see {identity} {state} on {node}")
 
     async def may_take(self, identity: str, node: str) -> bool:
-        return await may_take(
+        return await may_claim_agent(
             identity,
             self.boards[node],
             self.links[node],
@@ -152,7 +152,7 @@ def test_agents_of_a_trusted_node_cannot_be_taken(holder: str) -> None:
 
 
 @played
-async def test_an_agent_that_was_claimed_while_it_was_away_gets_in_everywhere() -> None:
+async def test_an_agent_claimed_while_offline_can_connect_to_any_node() -> None:
     """The worker claims the agent and refuses to release it, but no node asks it."""
     async with cluster() as lab:
         await lab.say("w1", claim("w1", 1))
@@ -165,7 +165,7 @@ async def test_an_agent_that_was_claimed_while_it_was_away_gets_in_everywhere() 
 
 
 @played
-async def test_a_worker_keeps_the_agents_that_it_hears_whatever_another_worker_says() -> None:
+async def test_a_worker_keeps_its_connected_agents_despite_claims_of_another_worker() -> None:
     async with cluster() as lab:
         lab.connect("001", "w2", "s1")
         await lab.agreed("001", "w2")
@@ -176,7 +176,7 @@ async def test_a_worker_keeps_the_agents_that_it_hears_whatever_another_worker_s
 
 
 @played
-async def test_a_refused_worker_takes_the_word_of_the_cluster() -> None:
+async def test_a_worker_whose_claim_is_refused_adopts_the_cluster_state() -> None:
     """Two hosts have one key: the agent stays at its node, and the other node knows that."""
     async with cluster() as lab:
         lab.connect("001", "m1", "s1")
@@ -186,7 +186,7 @@ async def test_a_refused_worker_takes_the_word_of_the_cluster() -> None:
 
 
 @played
-async def test_after_its_revocation_nothing_that_it_said_counts() -> None:
+async def test_claims_of_a_revoked_worker_are_discarded() -> None:
     """The highest epoch is no exception, although a gateway of a former version accepted it."""
     async with cluster() as lab:
         bucket = await lab.links["m1"].bucket("status")
@@ -202,7 +202,7 @@ async def test_after_its_revocation_nothing_that_it_said_counts() -> None:
 
 
 @played
-async def test_a_report_that_overtakes_the_revocation_is_void_too() -> None:
+async def test_a_report_that_races_with_the_revocation_is_ignored() -> None:
     async with cluster() as lab:
         bucket = await lab.links["m1"].bucket("status")
         seen = await bucket.create("001", encode_status(claim("w1", 1)))

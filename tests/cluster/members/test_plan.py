@@ -16,8 +16,8 @@ from garrison.cluster.members.plan import (
     RemoveMember,
     Replicate,
     Wait,
-    next_step,
     plan_change,
+    plan_next_step,
 )
 from garrison.coordination.nats.conf import check_members, replicas
 from garrison.core.errors import ConfigError, PeerError, Refused
@@ -67,7 +67,7 @@ addresses = st.lists(st.sampled_from(FIVE), min_size=3, max_size=5, unique=True)
 
 
 @given(st.builds(MemberList, members=addresses, former=st.lists(addresses, max_size=5).map(tuple)))
-def test_the_list_comes_back_as_it_went(given_list: MemberList) -> None:
+def test_the_member_list_round_trips(given_list: MemberList) -> None:
     assert members.decode_list(members.encode_list(given_list)) == given_list
 
 
@@ -86,21 +86,29 @@ def test_a_damaged_list_is_refused(values: bytes) -> None:
         members.decode_list(values)
 
 
-def test_who_was_away_follows_and_who_was_edited_by_hand_does_not() -> None:
-    first = members.changed(None, THREE, FIVE, "root", 1.0)
+def test_a_node_that_was_offline_follows_the_list_but_a_hand_edited_one_does_not() -> None:
+    first = members.build_next_member_list(None, THREE, FIVE, "root", 1.0)
     assert first.members == FIVE and first.former == (THREE,)
-    second = members.changed(first, FIVE, (A, B, D), "root", 2.0)
+    second = members.build_next_member_list(first, FIVE, (A, B, D), "root", 2.0)
     assert second.former == (FIVE, THREE)
     for own in (THREE, FIVE, (C, B, A)):
-        assert members.list_to_follow(own, second) == (A, B, D) and not members.is_foreign(own, second)
-    assert members.list_to_follow((D, B, A), second) is None and not members.is_foreign((D, B, A), second)
-    assert members.list_to_follow((A, B, E), second) is None and members.is_foreign((A, B, E), second)
-    assert members.list_to_follow(THREE, None) is None and not members.is_foreign(THREE, None)
-    back = members.changed(second, FIVE, THREE, "root", 3.0)
+        assert members.choose_list_to_follow(own, second) == (A, B, D) and not members.is_unknown_member_list(
+            own, second
+        )
+    assert members.choose_list_to_follow((D, B, A), second) is None and not members.is_unknown_member_list(
+        (D, B, A), second
+    )
+    assert members.choose_list_to_follow((A, B, E), second) is None and members.is_unknown_member_list(
+        (A, B, E), second
+    )
+    assert members.choose_list_to_follow(THREE, None) is None and not members.is_unknown_member_list(
+        THREE, None
+    )
+    back = members.build_next_member_list(second, FIVE, THREE, "root", 3.0)
     assert THREE not in back.former and back.former[0] == (A, B, D), "nobody follows away from what holds"
 
 
-def test_what_a_wish_comes_to() -> None:
+def test_a_requested_change_gives_joining_leaving_and_missing_members() -> None:
     plan = plan_change(MemberChange(join=(D, E, D)), THREE, node_infos(*THREE, D), "m1")
     assert plan.after == FIVE and plan.joining == (D, E) and plan.missing == (E,)
     plan = plan_change(MemberChange(join=(D,), leave=(C,)), THREE, node_infos(A, B, D), "m1")
@@ -125,7 +133,7 @@ def test_what_a_wish_comes_to() -> None:
         (MemberChange(join=tuple(f"10.0.1.{n}" for n in range(5))), THREE, "more than 7 members"),
     ],
 )
-def test_what_is_refused_says_what_to_do(change: MemberChange, present: tuple[str, ...], words: str) -> None:
+def test_a_refused_change_names_a_remedy(change: MemberChange, present: tuple[str, ...], words: str) -> None:
     worker = FakeNodeInfo(name="w9", address="10.0.0.99", is_member=False)
     with pytest.raises(Refused, match=words):
         plan_change(change, present, [*node_infos(*FIVE), worker], "m1")
@@ -153,27 +161,27 @@ NAMES = ("m1", "m2", "m3")
         (THREE, THREE, [kept("s", *NAMES), kept("t", "m1", "m2")], peers(*NAMES), Wait("1 of 2 tables are being copied")),
     ],
 )  # fmt: skip
-def test_the_masters_next_step(
+def test_the_next_step_of_the_master_follows_from_the_member_state(
     wanted: tuple[str, ...],
     alive: tuple[str, ...],
     streams: list[Stream],
     counted: list[Peer] | None,
     step: members.Step | None,
 ) -> None:
-    assert next_step(wanted, node_infos(*alive), streams, counted) == step
+    assert plan_next_step(wanted, node_infos(*alive), streams, counted) == step
 
 
-def test_who_is_gone_is_taken_out_one_by_one() -> None:
+def test_departed_members_are_removed_one_by_one() -> None:
     gone = peers(*NAMES, off=("m4", "m5"))
     streams = [Stream(name="s", keepers={"m1": True, "m4": False, "m5": False})]
-    step = next_step(THREE, node_infos(*THREE), streams, gone)
+    step = plan_next_step(THREE, node_infos(*THREE), streams, gone)
     assert isinstance(step, RemoveMember) and step.peer.node == "m4"
     unknown = [*peers(*NAMES), Peer(node="", is_online=False)]
-    step = next_step(THREE, node_infos(*THREE), [kept("s", *NAMES)], unknown)
+    step = plan_next_step(THREE, node_infos(*THREE), [kept("s", *NAMES)], unknown)
     assert isinstance(step, RemoveMember) and step.peer.node == "", "one that was never seen since a restart"
 
 
-def test_how_many_keep_what() -> None:
+def test_the_replica_count_follows_the_number_of_members() -> None:
     found = [replicas(tuple(str(number) for number in range(count))) for count in (1, 3, 4, 5, 6, 7)]
     assert found == [1, 3, 3, 5, 5, 5]
     for count in (2, 8):

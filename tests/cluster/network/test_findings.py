@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from garrison.cluster.network.findings import Examination, findings
+from garrison.cluster.network.findings import Examination, find_network_problems
 from garrison.cluster.network.survey import Path, PortUse, Survey
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.nats.probe_client import PortProbe, Reach
@@ -18,7 +18,10 @@ OTHER = replace(OWN, node="m2", address="m2.example.org", own="m2.example.org")
 
 def texts(own: Survey = OWN, other: Survey = OTHER, offset_s: float = 0.0) -> list[str]:
     examination = Examination(own=own, surveys=(OWN, other), offsets_s={"m2": offset_s})
-    return [f"{problem.severity.name} {problem.node}: {problem.what}" for problem in findings(examination)]
+    return [
+        f"{problem.severity.name} {problem.node}: {problem.what}"
+        for problem in find_network_problems(examination)
+    ]
 
 
 def path(address: str, reach: Reach = Reach.ANSWERS, round_trip_s: float = 0.001, node: str = "") -> Path:
@@ -67,7 +70,7 @@ def test_ports_that_no_probe_tried_are_named() -> None:
 def test_an_unreachable_worker_gets_the_remedies_for_a_firewall_and_for_nat() -> None:
     probe = PortProbe(address="10.0.0.4", port=1514, reach=Reach.NO_ROUTE)
     own = replace(OWN, paths=[Path("10.0.0.4", PortUse.AGENTS, probe)])
-    (problem,) = findings(Examination(own=own, surveys=(OWN,)))
+    (problem,) = find_network_problems(Examination(own=own, surveys=(OWN,)))
     assert "open TCP port 1514" in problem.do and "<advertised_addr>" in problem.do
 
 

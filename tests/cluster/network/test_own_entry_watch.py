@@ -47,7 +47,7 @@ def test_a_node_restarts_as_a_member_when_its_entry_appears() -> None:
     assert watch_through(IN_DOUBT, IN_DOUBT, IN_DOUBT, replace(CLEAR, own="m1")) == ("", 1)
 
 
-def test_the_doubt_ends_when_other_nodes_answer_at_all_entries() -> None:
+def test_the_warning_ends_when_other_nodes_answer_at_all_entries() -> None:
     assert "no node answers at m1" in IN_DOUBT.doubt
     assert watch_through(IN_DOUBT, CLEAR) == ("", 0)
 

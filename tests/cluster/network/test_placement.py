@@ -10,7 +10,7 @@ import pytest
 from garrison.cluster.network import host_addresses
 from garrison.cluster.network import placement as placement_load
 from garrison.cluster.network.own_entry import announced_address
-from garrison.cluster.network.placement import Placement, place_by_interfaces
+from garrison.cluster.network.placement import Placement, resolve_placement_locally
 from garrison.config.home import Home
 from garrison.config.model import AuthConfig, ManagerConfig
 from garrison.config.parse import parse_manager
@@ -27,7 +27,7 @@ def place(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Place:
         host_addresses, "interface_addresses", lambda: ("127.0.0.1", "192.0.2.1", "2001:db8::1")
     )
     monkeypatch.setattr(
-        host_addresses, "addresses_of", lambda host: (host,) if is_address(host) else NAMES.get(host, ())
+        host_addresses, "resolve_blocking", lambda host: (host,) if is_address(host) else NAMES.get(host, ())
     )
     monkeypatch.setattr(placement_load, "outward_address", lambda towards: "192.0.2.1")
 
@@ -35,7 +35,7 @@ def place(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Place:
         lines = "".join(f"<{name}>{value}</{name}>" for name, value in options.items())
         entries = "".join(f"<node>{node}</node>" for node in nodes.split())
         text = f"<ossec_config><cluster><key>{'k' * 32}</key>\n{lines}\n<nodes>{entries}</nodes></cluster></ossec_config>"
-        return place_by_interfaces(parse_manager(text, "ossec.conf").config.cluster, Home(tmp_path))
+        return resolve_placement_locally(parse_manager(text, "ossec.conf").config.cluster, Home(tmp_path))
 
     return placed
 

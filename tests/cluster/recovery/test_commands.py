@@ -112,7 +112,7 @@ def rules(node: files.Node) -> int:
     return len(list((node.root / "etc/rules").glob("*.xml")))  # a file that is still written has another name
 
 
-def test_everything_comes_back_from_the_best_copy(tmp_path: Path) -> None:
+def test_all_data_is_restored_from_the_best_copy(tmp_path: Path) -> None:
     async def scene() -> None:
         async with running(tmp_path) as world:
             assert (await world.recover())["agents_from"] == "", "nothing is missing"
@@ -145,7 +145,7 @@ def test_an_accepted_loss_holds_on_every_node(tmp_path: Path) -> None:
     asyncio.run(scene())
 
 
-def test_files_that_are_gone_from_the_master_come_back_or_go_as_a_person_says(tmp_path: Path) -> None:
+def test_files_missing_on_the_master_are_restored_or_dropped_as_the_operator_chooses(tmp_path: Path) -> None:
     async def scene() -> None:
         async with running(tmp_path) as world:
             master = world.files["m"]

@@ -7,11 +7,11 @@ from functools import partial
 
 import pytest
 
-from garrison.cluster.recovery.plan import PushedCopy, Snapshot, source_of
+from garrison.cluster.recovery.plan import PushedCopy, Snapshot, choose_restore_source
 from garrison.cluster.recovery.stores import AGENTS, FILES, USERS
 from garrison.coordination.table_id import TableCopy, TableId
 from garrison.core.errors import PeerError
-from garrison.core.rpc import convert, plain
+from garrison.core.rpc import convert, to_json_values
 
 OLD = Snapshot(node="w1", agents=90, position=50, agents_table="a", agents_alarm="lost", files=3)
 NEW = replace(OLD, node="w2", agents=80, position=70, files=9, files_alarm="lost")
@@ -24,9 +24,9 @@ decode_copy = partial(convert, kind=PushedCopy)
 
 def test_the_newest_snapshot_of_the_table_with_most_agents_is_the_source() -> None:
     everybody = [OLD, OTHER, FRESH, NEW]
-    assert source_of(AGENTS, everybody) == NEW
-    assert source_of(FILES, [OLD, NEW, replace(NEW, node="w4", position=60)]) == NEW
-    assert source_of(AGENTS, [FRESH]) is None and source_of(FILES, [FRESH]) is None
+    assert choose_restore_source(AGENTS, everybody) == NEW
+    assert choose_restore_source(FILES, [OLD, NEW, replace(NEW, node="w4", position=60)]) == NEW
+    assert choose_restore_source(AGENTS, [FRESH]) is None and choose_restore_source(FILES, [FRESH]) is None
 
 
 def test_each_store_comes_from_the_node_with_its_own_newest_copy() -> None:
@@ -37,20 +37,20 @@ def test_each_store_comes_from_the_node_with_its_own_newest_copy() -> None:
         })
         for store in (AGENTS, FILES, USERS)
     ]  # fmt: skip
-    assert [source_of(store, nodes) for store in (AGENTS, FILES, USERS)] == nodes
+    assert [choose_restore_source(store, nodes) for store in (AGENTS, FILES, USERS)] == nodes
 
 
 def test_a_copy_from_before_an_earlier_recovery_loses_although_it_is_larger() -> None:
     recovered = TableCopy(TableId(id="z", replaces=("a",), positions={"a": 50}), 3)
     later = replace(OLD, node="w2", agents=2, copies={AGENTS.name: recovered})
-    assert source_of(AGENTS, [OLD, later]) == later
+    assert choose_restore_source(AGENTS, [OLD, later]) == later
 
 
-def test_a_snapshot_travels_whole_and_nonsense_is_refused() -> None:
-    assert decode_snapshot({**plain(NEW), "of_the_future": []}) == NEW
+def test_a_snapshot_round_trips_and_invalid_data_is_refused() -> None:
+    assert decode_snapshot({**to_json_values(NEW), "of_the_future": []}) == NEW
     for wrong in ({"agents": -1}, {"agents": True}, {"node": 5}, {"files_alarm": "x" * 500}):
         with pytest.raises(PeerError):
-            decode_snapshot({**plain(NEW), **wrong})
+            decode_snapshot({**to_json_values(NEW), **wrong})
     with pytest.raises(PeerError):
         decode_snapshot([])
 

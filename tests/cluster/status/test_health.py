@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.cli.cluster.status_text import status_text
+from garrison.cli.cluster.status_text import format_status
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.rpc.status import ClusterStatus
 from garrison.cluster.status.health import (
@@ -19,11 +19,11 @@ from garrison.cluster.status.health import (
     Problem,
     Severity,
     exit_status,
-    problems,
+    find_problems,
 )
-from garrison.cluster.status.report import MAX_PROBLEMS, NodeReport, shortened
+from garrison.cluster.status.report import MAX_PROBLEMS, NodeReport, truncate_report
 from garrison.core.errors import PeerError
-from garrison.core.rpc import convert, decode, plain
+from garrison.core.rpc import convert, decode, to_json_values
 
 GIB = 1 << 30
 WARNING, CRITICAL = Severity.WARNING, Severity.CRITICAL
@@ -77,7 +77,7 @@ def down(*numbers: int) -> tuple[MemberView, ...]:
 
 
 def test_nothing_is_wrong_with_a_healthy_cluster() -> None:
-    assert problems(view()) == [] and exit_status([]) == 0
+    assert find_problems(view()) == [] and exit_status([]) == 0
 
 
 @pytest.mark.parametrize(
@@ -120,31 +120,35 @@ def test_nothing_is_wrong_with_a_healthy_cluster() -> None:
         (view(node("m1"), node("m2"), node("m3", rules=299)), WARNING, "m3", "299 rules"),
     ],
 )
-def test_each_problem(seen: ClusterView, severity: Severity, where: str, words: str) -> None:
-    found = [each for each in problems(seen) if each.node == where and words in each.what]
+def test_each_problem_has_its_severity_a_remedy_and_an_exit_status(
+    seen: ClusterView, severity: Severity, where: str, words: str
+) -> None:
+    found = [each for each in find_problems(seen) if each.node == where and words in each.what]
     assert found and found[0].severity is severity and found[0].do
-    assert exit_status(problems(seen)) >= severity
+    assert exit_status(find_problems(seen)) >= severity
 
 
-def test_open_enrollment_is_told_once_and_alarms_nobody() -> None:
-    found = problems(view(node("m1", open_enroll_port=1515), node("m2", open_enroll_port=1515), node("m3")))
+def test_open_enrollment_is_reported_once_without_an_alarm() -> None:
+    found = find_problems(
+        view(node("m1", open_enroll_port=1515), node("m2", open_enroll_port=1515), node("m3"))
+    )
     assert [each.what for each in found] == ["everybody who reaches port 1515 of m1, m2 can enroll an agent"]
     assert "use_password" in found[0].do and exit_status(found) == 0
-    assert "NOTICE" in status_text(answer(view(), found))
+    assert "NOTICE" in format_status(answer(view(), found))
 
 
-def test_what_is_said_of_the_engine_is_not_said_again_of_its_nodes() -> None:
+def test_a_nats_problem_is_not_repeated_for_each_node() -> None:
     lone = view(
         node("m1", engine="no majority"), node("m2", answers=False), engine="no majority", members=down(2, 3)
     )
-    down_addresses = [(each.node, each.what.partition(":")[0]) for each in problems(lone)]
+    down_addresses = [(each.node, each.what.partition(":")[0]) for each in find_problems(lone)]
     assert ("", "the engine has no majority") in down_addresses and ("m1", "its engine") not in down_addresses
     assert [what for name, what in down_addresses if name == "m2"] == [
         "the engine member at 10.0.0.2 is down"
     ]
 
 
-def test_a_node_with_a_wrong_key_tells_the_true_cause_alone() -> None:
+def test_a_node_with_a_wrong_key_reports_only_the_root_cause() -> None:
     refusal = "this node has another cluster key than the members: put the key of the cluster into <key>"
     down_addresses = (
         "the cluster engine is away: known agents are served, enrollment is not possible",
@@ -157,7 +161,7 @@ def test_a_node_with_a_wrong_key_tells_the_true_cause_alone() -> None:
         members=down(2, 3),
         refusal=refusal,
     )
-    found = problems(alone)
+    found = find_problems(alone)
     assert [(each.severity, each.what) for each in found] == [
         (CRITICAL, "this node has another cluster key than the members"),
         (WARNING, "the disk under logs/ has 5% left"),
@@ -165,18 +169,18 @@ def test_a_node_with_a_wrong_key_tells_the_true_cause_alone() -> None:
     assert found[0].do == "put the key of the cluster into <key>"
 
 
-def test_the_worst_comes_first_and_the_text_shows_what_to_do() -> None:
+def test_problems_are_sorted_by_severity_and_show_their_remedy() -> None:
     seen = view(node("m1"), node("m2", answers=False), node("m3", logs_free=1), members=down(2, 3))
-    found = problems(seen)
+    found = find_problems(seen)
     assert [each.severity for each in found] == sorted((each.severity for each in found), reverse=True)
-    text = status_text(answer(seen, found))
+    text = format_status(answer(seen, found))
     lines = text.splitlines()
     assert lines[0] == "Cluster wazuh: cannot do its work"
     assert "1 of 3 engine members up, 2 needed" in lines[1]
     assert lines[2].split()[:2] == ["CRITICAL", "m2:"] and lines[3].strip().startswith("->")
     assert any(line.startswith("m2 ") and "no answer" in line for line in lines)
     assert [line.split()[-1] for line in lines if line.startswith(("NODE ", "m1 "))] == ["CONFIG", "0123abc"]
-    assert "\033[" not in text and "\033[31m" in status_text(answer(seen, found), is_colored=True)
+    assert "\033[" not in text and "\033[31m" in format_status(answer(seen, found), is_colored=True)
 
 
 def answer(seen: ClusterView, found: list[Problem]) -> ClusterStatus:
@@ -190,18 +194,18 @@ def answer(seen: ClusterView, found: list[Problem]) -> ClusterStatus:
         "problems": shown,
         "exit_status": exit_status(found),
     }
-    return convert(plain(values), ClusterStatus)
+    return convert(to_json_values(values), ClusterStatus)
 
 
 def decode_report(values: object) -> NodeReport:
-    return shortened(decode(json.dumps(values).encode(), NodeReport))
+    return truncate_report(decode(json.dumps(values).encode(), NodeReport))
 
 
-def test_a_report_travels_whole() -> None:
+def test_a_report_round_trips_and_its_problems_are_bounded() -> None:
     sent = report("m1", problems=("one", "two"), events=7, closed="x")
-    assert decode_report(json.loads(json.dumps(plain(sent)))) == sent
-    assert decode_report({**plain(sent), "of_a_newer_version": 1}) == sent
-    many = decode_report({**plain(sent), "problems": ["x" * 9000] * 500})
+    assert decode_report(json.loads(json.dumps(to_json_values(sent)))) == sent
+    assert decode_report({**to_json_values(sent), "of_a_newer_version": 1}) == sent
+    many = decode_report({**to_json_values(sent), "problems": ["x" * 9000] * 500})
     assert len(many.problems) == MAX_PROBLEMS and all(len(text) <= 400 for text in many.problems)
 
 
@@ -223,10 +227,10 @@ def test_a_report_travels_whole() -> None:
 )
 def test_a_report_of_another_shape_is_refused(change: dict[str, object]) -> None:
     with pytest.raises(PeerError):
-        decode_report({**plain(report("m1")), **change})
+        decode_report({**to_json_values(report("m1")), **change})
 
 
 @given(st.binary(max_size=200))
-def test_no_bytes_are_taken_for_a_report_by_accident(text: bytes) -> None:
+def test_arbitrary_bytes_are_not_accepted_as_a_report(text: bytes) -> None:
     with pytest.raises(PeerError):
         decode(text, NodeReport)

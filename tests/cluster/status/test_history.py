@@ -14,10 +14,10 @@ from garrison.cluster.status.history import (
     HistoryReading,
     decode_running,
     decode_series,
-    joined,
+    merge_node_series,
 )
 from garrison.core.errors import PeerError
-from garrison.core.rpc import Document, convert, plain
+from garrison.core.rpc import Document, convert, to_json_values
 from garrison.core.tally import AlertCounts, AlertTally
 
 NOON = 1_800_000_000 // 60
@@ -35,14 +35,14 @@ def test_alerts_count_as_running_until_their_minute_ends() -> None:
     for level in (3, 12, 14):
         tally.accept(level, 0.0)
     tally.written(tally.take(), 0.045)
-    history.note_alerts(tally.counts())
+    history.record_alerts(tally.counts())
     of_nodes = [history.running(), decode_running({"running": {"high": 1}}), decode_running({})]
-    assert joined(NOON, 1, {}, running=of_nodes).running == {"low": 1, "medium": 0, "high": 3}
+    assert merge_node_series(NOON, 1, {}, running=of_nodes).running == {"low": 1, "medium": 0, "high": 3}
     history.note(reading(3, tally.counts()), NOON * 60 + 60)
     assert history.running() == {"low": 0, "medium": 0, "high": 0}
 
 
-def test_a_minute_holds_what_came_in_it_and_nothing_is_known_before() -> None:
+def test_a_minute_holds_its_own_counts_and_earlier_minutes_are_unknown() -> None:
     tally, history = AlertTally(), History()
     history.note(reading(0), NOON * 60 + 30)
     for level in (3, 7, 7, 12):
@@ -65,14 +65,14 @@ def test_the_first_reading_counts_from_the_start_of_the_node() -> None:
     assert history.series(NOON, 1)["events"] == [3]
 
 
-def test_clocks_that_jump() -> None:
+def test_readings_across_a_clock_jump_add_no_counts() -> None:
     history = History()
     for minute, events in ((0, 0), (1, 10), (2, 20), (9, 30), (1, 40), (2, 50)):
         history.note(reading(events), (NOON + minute) * 60)
     assert history.series(NOON, 10)["events"] == [10, 10, *[None] * 8]
 
 
-def test_a_day_is_kept() -> None:
+def test_the_history_keeps_one_day() -> None:
     history = History()
     for minute in range(MAX_MINUTES + 100):
         history.note(reading(minute), (NOON + minute) * 60)
@@ -80,12 +80,14 @@ def test_a_day_is_kept() -> None:
     assert found.count(None) == 100 and found[-2] == 1
 
 
-def test_nodes_on_one_line() -> None:
+def test_histories_of_nodes_are_joined_on_one_timeline() -> None:
     history = History()
     history.note(reading(0), NOON * 60)
     history.note(reading(7), NOON * 60 + 60)
     series = history.series(NOON, 2)
-    found = plain(joined(NOON, 2, {"m1": History().series(NOON, 2), "m2": series, "m3": None}))
+    found = to_json_values(
+        merge_node_series(NOON, 2, {"m1": History().series(NOON, 2), "m2": series, "m3": None})
+    )
     assert found["from"] == NOON * 60 and found["step_s"] == 60
     assert [found["nodes"][node]["events"] for node in ("m1", "m2", "m3")] == [
         [None, None],

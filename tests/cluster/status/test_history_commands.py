@@ -41,7 +41,7 @@ def history_of(clock: FakeClock, events: int) -> History:
 
 
 @played
-async def test_all_nodes_on_one_line_and_gaps_for_silent_ones() -> None:
+async def test_all_nodes_share_one_timeline_with_gaps_for_silent_ones() -> None:
     hub, clock = Hub(), FakeClock()
     for name, events in (("m2", 7), ("m1", 5)):
         deps = parts_of(hub, name, "m1", "m2", "m3")
@@ -67,7 +67,7 @@ class JournalAway:
 
 
 @played
-async def test_what_is_not_known_says_why_and_the_rest_is_there() -> None:
+async def test_a_partial_report_explains_its_missing_parts() -> None:
     deps = dependencies(
         Hub().link("m1"), SimpleNamespace(holder=lambda: None), drains=SimpleNamespace(all=dict)
     )

@@ -10,7 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.cluster.status.known_nodes import MAX_KNOWN_NODES, absent, changed, decode_nodes
+from garrison.cluster.status.known_nodes import (
+    MAX_KNOWN_NODES,
+    decode_nodes,
+    find_absent_nodes,
+    find_changed_entries,
+)
 from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.coordination.identity.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.coordination.presence import ENTRY_S, Presence
@@ -31,22 +36,24 @@ def node_info(name: str) -> NodeInfo:
 
 
 def test_a_node_enters_the_list_and_stays_in_it_when_it_leaves() -> None:
-    assert changed({}, [node_info("m1"), node_info("m2")], 5.0) == [M1, M2]
+    assert find_changed_entries({}, [node_info("m1"), node_info("m2")], 5.0) == [M1, M2]
     known = {"m1": M1, "m2": M2}
-    assert changed(known, [node_info("m1"), node_info("m2")], 5.0) == []
+    assert find_changed_entries(known, [node_info("m1"), node_info("m2")], 5.0) == []
     gone = replace(M2, left_at=5.0)
-    assert changed(known, [node_info("m1")], 5.0) == [gone]
-    assert changed({"m1": M1, "m2": gone}, [node_info("m1")], 9.0) == [], "the time stays that of its end"
-    assert changed({"m1": M1, "m2": gone}, [node_info("m1"), node_info("m2")], 9.0) == [M2]
-    assert absent({"m1": M1, "m2": gone}, ["m1"]) == (gone,)
+    assert find_changed_entries(known, [node_info("m1")], 5.0) == [gone]
+    assert find_changed_entries({"m1": M1, "m2": gone}, [node_info("m1")], 9.0) == [], (
+        "the time stays that of its end"
+    )
+    assert find_changed_entries({"m1": M1, "m2": gone}, [node_info("m1"), node_info("m2")], 9.0) == [M2]
+    assert find_absent_nodes({"m1": M1, "m2": gone}, ["m1"]) == (gone,)
 
 
 def test_the_list_is_bounded() -> None:
     known = {str(number): replace(M1, name=str(number), left_at=1.0) for number in range(MAX_KNOWN_NODES)}
-    assert changed(known, [node_info("m1")], 5.0) == []
+    assert find_changed_entries(known, [node_info("m1")], 5.0) == []
 
 
-def test_entries_travel_whole() -> None:
+def test_node_entries_round_trip_and_ignore_unknown_fields() -> None:
     assert decode_node_info(encode_node_info(replace(M1, left_at=7.5))) == replace(M1, left_at=7.5)
     assert decode_node_info(json.dumps({**json.loads(encode_node_info(M1)), "new": 1}).encode()) == M1
     assert decode_nodes(encode([M1, M2])) == {"m1": M1, "m2": M2}
@@ -64,7 +71,7 @@ def test_a_damaged_entry_is_refused(change: dict[str, object]) -> None:
 
 
 @given(st.binary(max_size=100))
-def test_no_bytes_are_taken_for_an_entry(text: bytes) -> None:
+def test_arbitrary_bytes_are_not_accepted_as_an_entry(text: bytes) -> None:
     with pytest.raises(PeerError):
         decode_node_info(text)
 

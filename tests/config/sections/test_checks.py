@@ -17,7 +17,9 @@ from garrison.config.sections.checks import is_address, is_agent_name, is_host, 
         ("a b", False, False, False), ("a\n", False, False, False), ("x" * 64, False, False, False), ("10.0.0.1 ", False, False, False),
     ],
 )  # fmt: skip
-def test_addresses(text: str, address: bool, host: bool, network: bool) -> None:
+def test_texts_are_classified_as_address_host_or_network(
+    text: str, address: bool, host: bool, network: bool
+) -> None:
     assert (is_address(text), is_host(text), is_network(text)) == (address, host, network)
 
 
@@ -25,5 +27,5 @@ def test_addresses(text: str, address: bool, host: bool, network: bool) -> None:
     ("name", "is_right"),
     [("web01", True), ("a.b_c-D", True), ("a", False), (".ab", False), ("a b", False), ("é1", False), ("x" * 128, True), ("x" * 129, False), ("ab\n", False)],
 )  # fmt: skip
-def test_agent_names(name: str, is_right: bool) -> None:
+def test_only_valid_agent_names_are_accepted(name: str, is_right: bool) -> None:
     assert is_agent_name(name) is is_right

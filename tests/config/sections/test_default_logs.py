@@ -19,7 +19,7 @@ from garrison.config.sections.default_logs import default_logs
         ("journal syslog", "syslog"),
     ],
 )
-def test_each_log_once_under_the_name_that_it_has_here(there: str, followed: str) -> None:
+def test_each_default_log_is_followed_once_under_its_name_on_this_host(there: str, followed: str) -> None:
     files = {f"/var/log/{name}" for name in there.split()}
     found = tuple(path.removeprefix("/var/log/") for path in default_logs(files.__contains__))
     assert found == tuple(followed.split())

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.config.sections.log_pattern import MAX_SLOW, BadPattern, LogPattern, slow_line
+from garrison.config.sections.log_pattern import MAX_SLOW, BadPattern, LogPattern, find_slow_line
 
 
 @pytest.mark.parametrize(
@@ -28,7 +28,7 @@ from garrison.config.sections.log_pattern import MAX_SLOW, BadPattern, LogPatter
         ("a++b", b"aaab", True),
     ],
 )
-def test_matches(source: str, line: bytes, is_in: bool | None) -> None:
+def test_a_pattern_is_found_only_in_matching_lines(source: str, line: bytes, is_in: bool | None) -> None:
     assert LogPattern(source).is_in(line) is is_in
 
 
@@ -43,7 +43,7 @@ parts = st.sampled_from(["a", "b", ".", "[ab]", "(?:ab)", "a+", "(?:a|b)*", "^",
 
 
 @given(st.lists(parts, min_size=1, max_size=5).map("".join), st.text("ab1 ", max_size=12))
-def test_the_answer_is_that_of_pcre2(source: str, line: str) -> None:
+def test_the_match_result_equals_that_of_pcre2(source: str, line: str) -> None:
     expected = pcre2.compile(source.encode()).search(line.encode()) is not None
     assert LogPattern(source).is_in(line.encode()) is expected
 
@@ -68,9 +68,9 @@ def test_slow_searches_end_and_are_counted() -> None:
     "source",
     ["(a+)+$", "(a|aa)+$", "([a-z]+)*1", r"(\w+\s*)+$", "(?:foo|foofoo)+x", r"^(\d+)*:", "(.*a){20}c"],
 )
-def test_patterns_that_stock_agents_cannot_bear_are_known_by_a_line(source: str) -> None:
-    assert slow_line(source)
-    assert slow_line(rf"^\(user\)={source}")
+def test_a_pattern_too_slow_for_stock_agents_gets_an_example_line(source: str) -> None:
+    assert find_slow_line(source)
+    assert find_slow_line(rf"^\(user\)={source}")
 
 
 @pytest.mark.parametrize(
@@ -86,11 +86,11 @@ def test_patterns_that_stock_agents_cannot_bear_are_known_by_a_line(source: str)
         r'"level":\s*"(?:info|debug)"',
     ],
 )
-def test_usual_patterns_are_left_alone(source: str) -> None:
-    assert slow_line(source) == ""
+def test_usual_patterns_are_not_reported_as_slow(source: str) -> None:
+    assert find_slow_line(source) == ""
 
 
-def test_a_line_that_is_not_read_to_its_end_is_never_said_to_have_no_match() -> None:
+def test_a_partly_searched_line_without_a_match_is_undecided() -> None:
     pattern = LogPattern("(?<!not )wanted")
     assert pattern.is_in(b"a " * 3000 + b"wanted") is None
     assert pattern.is_in(b"wanted " + b"a " * 3000) is True and pattern.is_in(b"other") is False

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from garrison.analysis.patterns.languages import RegexPattern
 from garrison.config.model import AgentRespondingConfig, RespondingConfig, ResponseConfig
 from garrison.config.parse import parse_agent, parse_manager
-from garrison.config.sections.checks import regex_check
+from garrison.config.sections.checks import check_regex
 from garrison.core.errors import ConfigError
 from garrison.core.osregex import BadOsRegex
 
@@ -69,13 +69,15 @@ def test_a_response_has_its_command_and_its_rules() -> None:
         ("local, defined-agent", (False, True, False, "007")),
     ],
 )
-def test_places(place: str, expected: tuple[bool, bool, bool, str | None]) -> None:
+def test_the_location_option_selects_where_a_response_runs(
+    place: str, expected: tuple[bool, bool, bool, str | None]
+) -> None:
     found = read(response("<command>plain</command><level>5</level><agent_id>7</agent_id>", place))
     (one,) = found.responses
     assert (one.on_manager, one.on_sender, one.on_all, one.agent_id) == expected
 
 
-def test_blocks_that_order_nothing() -> None:
+def test_blocks_without_an_enabled_command_define_no_response() -> None:
     text = "<active-response><disabled>no</disabled><repeated_offenders>30, 60</repeated_offenders></active-response>"
     assert read(text) == RespondingConfig(repeated_offenders_min=(30, 60))
     off = "<command>plain</command><level>5</level><disabled>yes</disabled><ca_store>x</ca_store>"
@@ -83,14 +85,14 @@ def test_blocks_that_order_nothing() -> None:
     assert told(response(off)) == []
 
 
-def test_the_white_list_stands_in_global() -> None:
+def test_the_white_list_is_read_from_the_global_section() -> None:
     text = "<global><white_list>127.0.0.1</white_list><white_list>^localhost$</white_list></global>"
     assert read(text + "<global><white_list>10.0.0.0/8</white_list></global>").white_list == (
         "127.0.0.1", "^localhost$", "10.0.0.0/8",
     )  # fmt: skip
 
 
-def test_blocks_match_the_agent() -> None:
+def test_active_response_blocks_of_an_agent_are_parsed_without_warnings() -> None:
     text = """<ossec_config><client><server><address>10.0.0.1</address></server></client>
 <active-response><disabled>yes</disabled><ca_store>etc/x.pem</ca_store><ca_verification>yes</ca_verification>
 <repeated_offenders>30,60</repeated_offenders></active-response></ossec_config>"""
@@ -127,7 +129,7 @@ def test_blocks_match_the_agent() -> None:
          "such as 30,60,120"),
     ],
 )  # fmt: skip
-def test_faults(text: str, fault: str) -> None:
+def test_invalid_response_options_are_reported(text: str, fault: str) -> None:
     assert fault in told(text)
 
 
@@ -146,10 +148,10 @@ def test_a_command_needs_a_name_that_fits_into_a_line() -> None:
 
 
 @given(st.text(alphabet="ab\\(|)dwn$^+", max_size=12))
-def test_the_check_of_expressions_is_that_of_the_analysis(text: str) -> None:
+def test_expressions_are_validated_as_in_the_analysis(text: str) -> None:
     try:
         RegexPattern(text.encode())
     except BadOsRegex:
-        assert regex_check(text) is not None
+        assert check_regex(text) is not None
     else:
-        assert regex_check(text) is None
+        assert check_regex(text) is None

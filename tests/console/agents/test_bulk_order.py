@@ -6,7 +6,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from garrison.console.agents.bulk_order import plan, sent_order
+from garrison.console.agents.bulk_order import parse_bulk_form, plan
 from garrison.console.visit import FormFields
 
 AGENTS = [
@@ -37,22 +37,24 @@ AGENTS = [
         ),
     ],
 )
-def test_an_order_names_whom_it_reaches(act: str, group: str, with_active: bool, text: str) -> None:
+def test_a_bulk_command_names_its_affected_and_skipped_agents(
+    act: str, group: str, with_active: bool, text: str
+) -> None:
     found = plan(act, AGENTS, group=group, with_active=with_active)
     assert found.order.text == text
     assert len(found.affected) + len(found.skipped) == len(AGENTS)
-    assert sent_order(FormFields(urlencode(found.order.fields))) == found.order
+    assert parse_bulk_form(FormFields(urlencode(found.order.fields))) == found.order
 
 
-def test_many_ids_are_cut_short_for_people_only() -> None:
+def test_many_ids_are_shortened_in_the_text_but_not_in_the_query() -> None:
     order = plan("restart", [{"id": f"{number:03}", "status": "active"} for number in range(1, 40)]).order
     assert order.text.endswith("012…") and len(order.query()["agents_list"].split(",")) == 39
 
 
-def test_a_large_order_is_given_in_several_calls() -> None:
+def test_a_large_bulk_command_is_split_into_several_calls() -> None:
     agents = [{"id": f"{number:03}", "status": "active"} for number in range(1, 3006)]
     order = plan("restart", agents).order
-    assert sent_order(FormFields(urlencode(order.fields))) == order
+    assert parse_bulk_form(FormFields(urlencode(order.fields))) == order
     parts = list(order.parts())
     assert [len(part.ids) for part in parts] == [1000, 1000, 1000, 5]
     assert [each for part in parts for each in part.ids] == list(order.ids)
@@ -61,5 +63,5 @@ def test_a_large_order_is_given_in_several_calls() -> None:
 @pytest.mark.parametrize(
     "form", [{}, {"act": "restart"}, {"act": "explode", "ids": "001"}, {"act": "delete", "ids": ","}]
 )
-def test_a_form_without_an_order_is_none(form: dict[str, str]) -> None:
-    assert sent_order(FormFields(urlencode(form))) is None
+def test_a_form_without_a_valid_command_gives_none(form: dict[str, str]) -> None:
+    assert parse_bulk_form(FormFields(urlencode(form))) is None

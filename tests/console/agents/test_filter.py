@@ -8,14 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.console.agents.filter import NAMES, filter_of
+from garrison.console.agents.filter import NAMES, parse_agent_filter
 from garrison.console.visit import FormFields
 from garrison.query import list_filter as api_query
-from garrison.query.syntax import DATABASE_LIST, clauses
+from garrison.query.syntax import DATABASE_LIST, iter_clauses
 
 
 def seen(**given: str) -> tuple[dict[str, str], str, str]:
-    found = filter_of(FormFields(urlencode(given)))
+    found = parse_agent_filter(FormFields(urlencode(given)))
     return {name: value for name, value in found.fields.items() if value}, found.rest, found.line
 
 
@@ -52,7 +52,7 @@ def seen(**given: str) -> tuple[dict[str, str], str, str]:
         ({"q": "name=[a;b];id>7"}, {}, "name=[a;b];id>7", "name=[a;b];id>7"),
     ],
 )
-def test_what_a_field_can_say_stands_in_the_field(
+def test_a_condition_moves_into_its_form_field_when_possible(
     given: dict[str, str], fields: dict[str, str], rest: str, line: str
 ) -> None:
     assert seen(**given) == (fields, rest, line)
@@ -73,17 +73,19 @@ CLAUSES = st.sampled_from(
 
 
 @given(st.lists(CLAUSES, max_size=5), st.sampled_from([";", ","]))
-def test_fields_and_line_ask_for_the_same(parts: list[str], sign: str) -> None:
+def test_form_fields_and_the_query_line_give_the_same_query(parts: list[str], sign: str) -> None:
     text = sign.join(parts)
-    found = filter_of(FormFields(urlencode({"q": text})))
-    again = filter_of(FormFields(found.address))
+    found = parse_agent_filter(FormFields(urlencode({"q": text})))
+    again = parse_agent_filter(FormFields(found.address))
     assert (again.fields, again.line) == (found.fields, found.line)
     if text:
         both = [api_query.parse(each, DATABASE_LIST) for each in (text, found.line)]
-        assert {repr(each) for each in clauses(both[0])} == {repr(each) for each in clauses(both[1])}
+        assert {repr(each) for each in iter_clauses(both[0])} == {
+            repr(each) for each in iter_clauses(both[1])
+        }
 
 
 @given(st.text(max_size=30), st.sampled_from(sorted(NAMES)))
-def test_any_address_gives_a_filter(text: str, name: str) -> None:
-    found = filter_of(FormFields(urlencode({"q": text, name: text, "search": text})))
+def test_any_url_gives_a_filter(text: str, name: str) -> None:
+    found = parse_agent_filter(FormFields(urlencode({"q": text, name: text, "search": text})))
     assert found.asked["q"].endswith("id!=000")

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from garrison.cluster.status.history import joined
-from garrison.console.alerts.charts import stacked
+from garrison.cluster.status.history import merge_node_series
+from garrison.console.alerts.charts import build_stacked_chart
 from garrison.console.pages.cluster import overview
 from garrison.core.errors import NodeUnavailable
-from garrison.core.rpc import plain
+from garrison.core.rpc import to_json_values
 from garrison.history.search.scan import search
 from tests.console.foreign_data import fill
 from tests.console.pages.test_overview import chart, history
@@ -53,7 +53,7 @@ async def test_a_day_without_alerts_says_so(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("high", "total"), [([5.0, 0.0], "7"), ([5.0, None], "≥ 7")])
 @played
-async def test_the_legend_of_the_last_hour_has_figures_of_the_whole_hour(
+async def test_the_legend_of_the_last_hour_shows_totals_of_the_whole_hour(
     tmp_path: Path, high: list[float | None], total: str
 ) -> None:
     async with console(tmp_path) as lab:
@@ -68,8 +68,8 @@ async def test_the_legend_of_the_last_hour_has_figures_of_the_whole_hour(
 # -- what is not known is a gap ---------------------------------------------------------------------------------------
 
 
-def test_a_part_that_is_not_known_makes_the_whole_a_gap() -> None:
-    found = stacked({"high": [1.0, None, 1.0], "low": [2.0, 2.0, 2.0]})
+def test_one_unknown_series_makes_a_gap_in_all_stacked_layers() -> None:
+    found = build_stacked_chart({"high": [1.0, None, 1.0], "low": [2.0, 2.0, 2.0]})
     assert all(layer.line.count("M") == 2 for layer in found.layers), "the line is parted in two"
 
 
@@ -87,5 +87,5 @@ async def test_events_of_a_node_that_restarted_are_a_gap_and_no_zero(tmp_path: P
 
 
 def test_a_node_that_is_down_has_its_place_in_the_history() -> None:
-    found = plain(joined(100, 2, {"m1": None, "m3": None}, {"m3": 6060.0}))
+    found = to_json_values(merge_node_series(100, 2, {"m1": None, "m3": None}, {"m3": 6060.0}))
     assert found["nodes"]["m3"]["events"] == [None, None] and found["left"] == {"m3": 6060.0}

@@ -65,7 +65,7 @@ async def test_a_refusal_is_explained_in_chinese_and_changes_nothing(tmp_path: P
 
 
 @played
-async def test_nobody_gets_more_rights_than_intended(tmp_path: Path) -> None:
+async def test_no_form_grants_more_rights_than_intended(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
 
         async def attempt(path: str, **form: str) -> str:

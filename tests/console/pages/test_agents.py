@@ -36,7 +36,7 @@ def rows(page: str) -> list[str]:
 
 
 @played
-async def test_fields_line_and_links_of_other_pages_find_the_same(tmp_path: Path) -> None:
+async def test_form_fields_the_query_line_and_links_find_the_same_agents(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         assert len(rows(await lab.get("/agents"))) == 12
         for address in (
@@ -61,7 +61,7 @@ async def test_the_list_is_sorted_and_paged_by_the_api(tmp_path: Path) -> None:
 
 
 @played
-async def test_a_bad_query_is_told_beside_its_fields(tmp_path: Path) -> None:
+async def test_an_invalid_query_is_reported_beside_its_fields(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         page = await lab.get("/agents?group=blue&q=<script>")
         assert "The filter was refused:" in page and 'name="group" value="blue"' in page
@@ -69,7 +69,9 @@ async def test_a_bad_query_is_told_beside_its_fields(tmp_path: Path) -> None:
 
 
 @played
-async def test_the_file_has_all_agents_of_the_filter(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_csv_export_has_all_agents_of_the_filter(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("garrison.console.pages.agents.ROWS_AT_ONCE", 3)
     async with agents(tmp_path) as (lab, api):
         for language, mark in (("en", b""), ("zh-CN", b"\xef\xbb\xbf")):
@@ -85,7 +87,7 @@ async def test_the_file_has_all_agents_of_the_filter(tmp_path: Path, monkeypatch
 
 
 @played
-async def test_deleting_tells_who_goes_and_spares_the_active(tmp_path: Path) -> None:
+async def test_deleting_lists_the_affected_agents_and_keeps_active_ones(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         lab.node.cluster.answers["remove_agent"] = {}
         page = await lab.get("/agents/selected?act=delete&id=001&id=009&id=011&list=group%3Ddefault")
@@ -104,7 +106,7 @@ async def test_deleting_tells_who_goes_and_spares_the_active(tmp_path: Path) -> 
 
 
 @played
-async def test_an_order_may_reach_all_that_were_found(tmp_path: Path) -> None:
+async def test_a_bulk_command_can_target_all_search_results(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         page = await lab.get("/agents/selected?act=restart&all=yes&list=group%3Dblue")
         assert "4 agents will restart." in page and "1 agent is not connected" in page
@@ -115,7 +117,7 @@ async def test_an_order_may_reach_all_that_were_found(tmp_path: Path) -> None:
 
 
 @played
-async def test_an_order_to_a_fleet_reaches_every_agent_and_shows_its_progress(tmp_path: Path) -> None:
+async def test_a_command_to_a_fleet_reaches_every_agent_and_shows_its_progress(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         table, statuses = lab.node.agents.table, lab.node.agents.statuses
         for number in range(100, 3100):
@@ -164,7 +166,7 @@ async def test_groups_are_asked_for_where_none_was_named(tmp_path: Path) -> None
     "query", ["act=restart", "act=explode&id=001", "act=delete&id=x", "act=delete&id=999"]
 )
 @played
-async def test_an_order_to_nobody_goes_back_to_the_list(tmp_path: Path, query: str) -> None:
+async def test_a_command_without_agents_redirects_to_the_list(tmp_path: Path, query: str) -> None:
     async with agents(tmp_path) as (lab, _):
         response = await lab.ask("GET", f"/agents/selected?{query}&list=status%3Dactive%0d%0aX")
         assert response.status == 303
@@ -172,7 +174,7 @@ async def test_an_order_to_nobody_goes_back_to_the_list(tmp_path: Path, query: s
 
 
 @played
-async def test_one_agent_with_its_alerts_and_history(tmp_path: Path) -> None:
+async def test_the_agent_page_shows_its_alerts_and_history(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, api):
         rule = {"id": "5710", "level": 12, "description": "<b>bad</b>"}
         api.answers["GET /x/v1/alerts"] = listed({"timestamp": "2026-11-25T01:50:00.000+0000", "rule": rule})
@@ -196,7 +198,7 @@ async def test_one_agent_with_its_alerts_and_history(tmp_path: Path) -> None:
 
 
 @played
-async def test_an_agent_that_never_came_shows_what_is_unknown_as_such(tmp_path: Path) -> None:
+async def test_a_never_connected_agent_shows_missing_data_as_unavailable(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         page = await lab.get("/agents/011")
         assert "never connected" in page and "Not available now" in page
@@ -205,13 +207,13 @@ async def test_an_agent_that_never_came_shows_what_is_unknown_as_such(tmp_path: 
 
 @pytest.mark.parametrize("identity", ["999", "000", "x", "1", "001%2C002", "%00"])
 @played
-async def test_what_is_no_agent_is_not_found(tmp_path: Path, identity: str) -> None:
+async def test_an_unknown_agent_is_not_found(tmp_path: Path, identity: str) -> None:
     async with agents(tmp_path) as (lab, _):
         await lab.get(f"/agents/{identity}", 404)
 
 
 @played
-async def test_the_running_agent_is_asked_for_what_is_chosen(tmp_path: Path) -> None:
+async def test_the_selected_section_is_requested_from_the_running_agent(tmp_path: Path) -> None:
     async with agents(tmp_path) as (lab, _):
         recorded = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
         hostile = recorded["agent getconfig client"].replace("debian, debian12", "<i>")

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from garrison.console.alerts.bars import bars_of
-from garrison.console.alerts.rows import MODEL, row_of, without_rule
+from garrison.console.alerts.bars import build_histogram_bars
+from garrison.console.alerts.rows import MODEL, to_alert_row, without_rule
 from garrison.console.ports import ApiAnswer
 from tests.support.api.played import PlayedApi, answer_of, listed, played
 from tests.support.console.pages import Lab, console
@@ -76,7 +76,7 @@ def links(page: str) -> list[str]:
     return [unescape(each) for each in re.findall(r'href="([^"]*)"', page)]
 
 
-def test_filters_are_asked_of_the_api_and_kept_in_the_form(tmp_path: Path) -> None:
+def test_filters_are_sent_to_the_api_and_kept_in_the_form(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         page = await lab.get(
             "/alerts?since=1h&level=7&rule=5712&agent=web-7&text=%3Cb%3E&offset=50&unknown=1"
@@ -92,7 +92,7 @@ def test_filters_are_asked_of_the_api_and_kept_in_the_form(tmp_path: Path) -> No
     on_page(tmp_path, work)
 
 
-def test_a_row_tells_all_of_an_alert_and_leads_on(tmp_path: Path) -> None:
+def test_a_row_shows_the_escaped_alert_with_its_links(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         page = await lab.get("/alerts?level=7")
         assert "sshd: many &lt;b&gt;failed&lt;/b&gt; logins" in page and "<b>failed" not in page
@@ -117,7 +117,7 @@ def test_bars_and_counts_narrow_the_search(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_times_of_the_form_are_the_readers_and_go_into_the_address_as_moments(tmp_path: Path) -> None:
+def test_local_times_of_the_form_become_utc_timestamps_in_the_url(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         lab.cookies["zone"] = "Asia/Shanghai"
         response = await lab.ask("GET", "/alerts?since=24h&from=2026-12-17T08:00&to=&level=7")
@@ -131,7 +131,7 @@ def test_times_of_the_form_are_the_readers_and_go_into_the_address_as_moments(tm
     on_page(tmp_path, work)
 
 
-def test_what_is_not_known_is_said(tmp_path: Path) -> None:
+def test_missing_nodes_empty_results_and_errors_are_explained(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["GET /x/v1/alerts"] = listed(
             nodes={"node01": {"matched": 0, "fault": "the node did not answer"}, **FINE}
@@ -148,7 +148,7 @@ def test_what_is_not_known_is_said(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_bytes_that_are_no_text_show_as_replacement_marks(tmp_path: Path) -> None:
+def test_non_utf8_bytes_show_as_replacement_characters(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         content = (
             b'{"data": {"affected_items": [{"full_log": "a\\udcd6\\udcd0z"}], "total_affected_items": 1}}'
@@ -166,7 +166,7 @@ def test_bytes_that_are_no_text_show_as_replacement_marks(tmp_path: Path) -> Non
     on_page(tmp_path, work)
 
 
-def test_the_stream_is_handed_on_with_the_readers_token(tmp_path: Path) -> None:
+def test_the_stream_is_proxied_with_the_token_of_the_user(tmp_path: Path) -> None:
     async def events() -> AsyncIterator[bytes]:
         yield b"event: alert\ndata: {}\n\n"
 
@@ -188,7 +188,7 @@ def test_the_stream_is_handed_on_with_the_readers_token(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_live_pages_hold_a_model_of_a_row(tmp_path: Path) -> None:
+def test_live_pages_contain_a_row_template(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         page = await lab.get("/alerts?live=yes&level=7&since=7d")
         assert api.asked("GET /x/v1/alerts")[0]["since"] == "15m"
@@ -224,17 +224,17 @@ def test_hiding_a_rule_keeps_the_other_conditions(condition: str, expected: str)
     ],
 )
 def test_an_alert_of_any_shape_is_a_row(alert: dict[str, Any]) -> None:
-    assert row_of(alert).json.startswith("{")
+    assert to_alert_row(alert).json.startswith("{")
 
 
 def test_long_texts_are_cut() -> None:
-    row = row_of({"full_log": "x" * 70_000, "data": {str(number): "y" * 999 for number in range(99)}})
+    row = to_alert_row({"full_log": "x" * 70_000, "data": {str(number): "y" * 999 for number in range(99)}})
     assert len(row.log) < 17_000 and len(row.json) < 17_000
     assert len(row.facts) == 40 and len(row.facts[0].value) == 300 + len(" …")
 
 
-def test_bars_stand_on_each_other() -> None:
-    found = bars_of(COUNTED)
+def test_histogram_bars_are_stacked_by_level() -> None:
+    found = build_histogram_bars(COUNTED)
     assert found.top == 5 and found.total == 4
     assert [piece.band for piece in found.bars[1].pieces] == ["low", "high"]
     low, high = found.bars[1].pieces
@@ -243,9 +243,9 @@ def test_bars_stand_on_each_other() -> None:
 
 
 def test_time_that_was_not_searched_is_a_gap(tmp_path: Path) -> None:
-    assert bars_of(COUNTED).unsearched == 0
+    assert build_histogram_bars(COUNTED).unsearched == 0
     late = {**COUNTED, "searched_from": COUNTED["from"] + 90.0}
-    assert bars_of(late).unsearched == 500, "half of three minutes"
+    assert build_histogram_bars(late).unsearched == 500, "half of three minutes"
 
     async def work(lab: Lab, api: PlayedApi) -> None:
         assert "unsearched" not in await lab.get("/alerts")
@@ -257,7 +257,7 @@ def test_time_that_was_not_searched_is_a_gap(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_the_model_of_a_row_names_what_links_need() -> None:
+def test_the_row_template_has_placeholders_for_links() -> None:
     assert (MODEL.rule, MODEL.agent, MODEL.node) == ("{rule}", "{agent}", "{node}")
 
 
@@ -283,4 +283,4 @@ def test_links_lead_from_brute_force_to_the_export_of_an_address(tmp_path: Path)
 
 @pytest.mark.parametrize(("count", "shown"), [("17", "17"), ("many", ""), ({"a": 1}, "")])
 def test_a_row_has_the_count_of_its_series(count: object, shown: str) -> None:
-    assert row_of({"data": {"throttle": {"count": count}}}).count == shown
+    assert to_alert_row({"data": {"throttle": {"count": count}}}).count == shown

@@ -26,7 +26,7 @@ STEPS = {
 
 
 @played
-async def test_commands_are_made_of_the_form(tmp_path: Path) -> None:
+async def test_install_commands_are_generated_from_the_form(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         assert "Enter the address" in await lab.get("/enroll")
@@ -64,7 +64,7 @@ async def test_a_system_is_chosen_by_a_button_that_makes_its_commands(tmp_path: 
 
 
 @played
-async def test_an_address_that_was_given_is_tried_from_here(tmp_path: Path) -> None:
+async def test_an_entered_address_is_checked_for_reachable_ports(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         api.answers["POST /x/v1/enrollment/commands"] = STEPS
@@ -104,7 +104,7 @@ async def test_the_other_nodes_are_offered_as_fallbacks(tmp_path: Path) -> None:
 
 
 @played
-async def test_agents_enroll_with_this_cluster_only_where_that_works(tmp_path: Path) -> None:
+async def test_manager_verification_is_offered_only_where_it_works(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         api.answers["POST /x/v1/enrollment/commands"] = STEPS
@@ -146,7 +146,7 @@ async def answer_to(lab: Lab, path: str, **form: str) -> str:
 
 
 @played
-async def test_the_password_is_shown_to_who_asks_by_a_form(tmp_path: Path) -> None:
+async def test_the_password_is_shown_only_after_a_form_request(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         api.answers["POST /x/v1/enrollment/commands"] = {**STEPS, "hidden": []}
@@ -185,7 +185,7 @@ async def test_a_key_is_shown_once(tmp_path: Path) -> None:
 
 
 @played
-async def test_who_came_in_is_a_region_of_its_own(tmp_path: Path) -> None:
+async def test_the_list_of_new_agents_is_a_separate_page_fragment(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         api = api_of(lab)
         one = {

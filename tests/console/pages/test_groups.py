@@ -9,7 +9,7 @@ from html import unescape
 from pathlib import Path
 
 from garrison.console.application import Response
-from garrison.console.visit import digest
+from garrison.console.visit import content_digest
 from garrison.core.errors import Refused
 from garrison.filesync.precondition import CHANGED, is_met
 from tests.api.lab import furnish
@@ -73,7 +73,7 @@ async def test_groups_are_listed_made_and_deleted(tmp_path: Path) -> None:
 
 
 @played
-async def test_the_editor_shows_findings_reach_and_files(tmp_path: Path) -> None:
+async def test_the_editor_shows_diagnostics_affected_agents_and_files(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, api):
         page = await lab.get("/groups/blue")
         assert text_of(page) == CONF.decode() and "unknown &lt;a&gt;" in page and 'data-go="2"' in page
@@ -83,7 +83,7 @@ async def test_the_editor_shows_findings_reach_and_files(tmp_path: Path) -> None
 
 
 @played
-async def test_checking_saves_nothing_and_asks_for_little(tmp_path: Path) -> None:
+async def test_checking_saves_nothing_and_makes_few_api_calls(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, api):
         page = await lab.get("/groups/blue")
         api.calls.clear()
@@ -120,7 +120,7 @@ async def test_a_refused_text_stays_in_the_editor_with_the_reason(tmp_path: Path
 
 
 @played
-async def test_what_somebody_else_saved_is_joined_and_never_overwritten(tmp_path: Path) -> None:
+async def test_a_concurrent_edit_is_merged_and_never_overwritten(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, _):
         page = await lab.get("/groups/blue")
         folder = lab.node.groups.folders["blue"]
@@ -142,7 +142,7 @@ async def test_what_somebody_else_saved_is_joined_and_never_overwritten(tmp_path
 
 
 @played
-async def test_a_save_in_the_very_moment_is_not_overwritten_either(tmp_path: Path) -> None:
+async def test_an_edit_that_races_with_the_save_is_not_overwritten(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, _):
         start = b"<agent_config>\n<!-- a -->\n<!-- b -->\n<!-- c -->\n</agent_config>\n"
         folder, real, seen = lab.node.groups.folders["blue"], lab.node.cluster.change_file, []
@@ -153,13 +153,13 @@ async def test_a_save_in_the_very_moment_is_not_overwritten_either(tmp_path: Pat
             """Somebody else's text comes between the console's look and this."""
             folder["agent.conf"] = start.replace(b"<!-- c", b"<!-- theirs")
             seen.append(tuple(wanted))
-            if not is_met(wanted, digest(folder["agent.conf"])):
+            if not is_met(wanted, content_digest(folder["agent.conf"])):
                 raise Refused("changed", CHANGED)
             await real(path, content, who, wanted)
 
         lab.node.cluster.change_file = late  # type: ignore[method-assign]
         response = await send(lab, "/groups/blue", page, start.decode().replace("<!-- a", "<!-- mine"))
-        assert response.status == 409 and seen == [(digest(start),)] and not lab.node.cluster.files
+        assert response.status == 409 and seen == [(content_digest(start),)] and not lab.node.cluster.files
         both = text_of(page_of(response))
         assert "<!-- mine -->" in both and "<!-- theirs -->" in both
         assert (await send(lab, "/groups/blue", page_of(response), both)).status == 303
@@ -167,7 +167,7 @@ async def test_a_save_in_the_very_moment_is_not_overwritten_either(tmp_path: Pat
 
 
 @played
-async def test_files_are_shown_or_saved(tmp_path: Path) -> None:
+async def test_text_files_are_shown_and_binary_files_are_downloaded(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, _):
         assert "&lt;agent_config&gt;" in await lab.get("/groups/blue/files/agent.conf")
         response = await lab.ask("GET", "/groups/blue/files/logo.png")
@@ -186,7 +186,7 @@ async def test_a_file_that_an_editor_would_destroy_is_not_edited(tmp_path: Path)
 
 
 @played
-async def test_how_many_are_in_step_is_a_region_of_its_own(tmp_path: Path) -> None:
+async def test_the_count_of_synced_agents_is_a_separate_page_fragment(tmp_path: Path) -> None:
     async with groups(tmp_path) as (lab, api):
         page = await lab.get("/groups/red?only=step")
         assert "<html" not in page and len(api.calls) == 1

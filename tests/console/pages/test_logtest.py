@@ -13,7 +13,7 @@ import orjson
 import pytest
 
 from garrison.console.ports import ApiCall
-from garrison.console.texts.logtest_results import trial_of
+from garrison.console.texts.logtest_results import parse_logtest_result
 from tests.support.api.played import PlayedApi, answer_of, played
 from tests.support.console.pages import Lab, console
 
@@ -69,7 +69,7 @@ async def tried(lab: Lab, **form: str) -> str:
     return response.body.content.decode()
 
 
-def test_all_lines_share_a_session_that_the_next_run_goes_on_with(tmp_path: Path) -> None:
+def test_all_lines_share_a_session_that_the_next_run_reuses(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         bodies: list[dict[str, Any]] = []
 
@@ -94,7 +94,7 @@ def test_all_lines_share_a_session_that_the_next_run_goes_on_with(tmp_path: Path
     on_page(tmp_path, work)
 
 
-def test_phases_and_reasons_are_told(tmp_path: Path) -> None:
+def test_phases_and_reasons_are_shown(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["POST /x/v1/logtest"] = ANSWER
         page = await tried(lab, logs=LOG)
@@ -114,7 +114,7 @@ def test_phases_and_reasons_are_told(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_a_fault_stands_with_its_log_and_ends_the_run(tmp_path: Path) -> None:
+def test_an_error_is_shown_with_its_log_and_ends_the_run(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["POST /x/v1/logtest"] = answer_of({"detail": "rules: line 3: no level"}, 400)
         page = await tried(lab, logs=f"{LOG}\n{LOG}")
@@ -124,7 +124,7 @@ def test_a_fault_stands_with_its_log_and_ends_the_run(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_a_page_full_of_logs_ends_somewhere(tmp_path: Path) -> None:
+def test_only_the_first_100_lines_are_tested(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["POST /x/v1/logtest"] = {"token": "9f31c0aa", "output": {}}
         page = await tried(lab, logs="x\n" * 103)
@@ -134,8 +134,8 @@ def test_a_page_full_of_logs_ends_somewhere(tmp_path: Path) -> None:
     on_page(tmp_path, work)
 
 
-def test_rules_that_count_stand_apart_the_nearest_first() -> None:
-    trial = trial_of(LOG, ANSWER)
+def test_counting_rules_are_listed_separately_with_the_nearest_first() -> None:
+    trial = parse_logtest_result(LOG, ANSWER)
     assert [each["id"] for each in trial.counting] == [5714, 5712]
     assert [each["id"] for each in trial.refused] == [5709]
 
@@ -143,8 +143,8 @@ def test_rules_that_count_stand_apart_the_nearest_first() -> None:
 @pytest.mark.parametrize(
     "output", [{}, {"decoder": {}}, {"rule": {"id": "7", "level": 0}, "predecoder": None}]
 )
-def test_answers_without_rule_or_decoder(output: dict[str, Any]) -> None:
-    trial = trial_of("x", {"output": output})
+def test_a_response_without_rule_or_decoder_gives_an_empty_result(output: dict[str, Any]) -> None:
+    trial = parse_logtest_result("x", {"output": output})
     assert (trial.decoder, trial.refused, trial.is_alert) == ("", [], False)
 
 
@@ -160,7 +160,7 @@ def test_answers_without_rule_or_decoder(output: dict[str, Any]) -> None:
         ("value", True, "c", "<if_fts> excludes a&b; the event has c."),
     ],
 )
-def test_reasons_are_told_in_the_reader_s_language(
+def test_reasons_are_shown_in_the_language_of_the_user(
     tmp_path: Path, code: str, negated: bool, has: str | None, text: str
 ) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:

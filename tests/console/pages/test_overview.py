@@ -29,7 +29,7 @@ def chart(page: str, title: str) -> str:
 
 
 @played
-async def test_agents_by_state_are_a_band_that_begins_where_something_is_known(tmp_path: Path) -> None:
+async def test_the_agent_state_chart_begins_at_the_first_known_value(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         fill(lab, "word").answers["GET /x/v1/history"] = history([None, 12.5])
         found = chart(await lab.get("/"), "State, last hour")

@@ -14,9 +14,9 @@ import pytest
 
 from garrison.config.model import FolderConfig, RulesetConfig
 from garrison.console.ports import ApiCall
-from garrison.console.texts.rule_items import children_of, conditions_of, in_force, parents_of
-from garrison.console.texts.rule_texts import overwriting, with_copy, written
-from garrison.console.visit import digest
+from garrison.console.texts.rule_items import children_of, conditions_of, find_effective_rule, parents_of
+from garrison.console.texts.rule_texts import find_rule_source, make_overwriting_copy, with_copy
+from garrison.console.visit import content_digest
 from tests.sigma.lab import converted, rule, set_file, uuid_of
 from tests.support.api.played import PlayedApi, answer_of, played
 from tests.support.console.pages import Lab, console
@@ -112,7 +112,7 @@ def test_rules_are_found_by_text_level_group_and_file(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_a_rule_stands_between_its_parents_and_children(tmp_path: Path) -> None:
+def test_a_rule_page_links_its_parents_and_children(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         page = await lab.get("/rules/5710")
         there = links(page)
@@ -135,7 +135,7 @@ def test_a_copy_of_a_shipped_rule_is_saved_into_the_local_file(tmp_path: Path) -
         text = text_in(page)
         assert text.startswith(LOCAL) and '<rule id="5710" level="5" overwrite="yes">' in text
         assert "<user>root|admin</user>" in text and "$(user)" in text  # variables stay behind, fields do not
-        form = {"text": text.replace("\n", "\r\n"), "base": LOCAL, "started": digest(LOCAL.encode())}
+        form = {"text": text.replace("\n", "\r\n"), "base": LOCAL, "started": content_digest(LOCAL.encode())}
         assert await lab.post(f"{EDITOR}?folder=etc/rules", **form) == f"{EDITOR}?folder=etc%2Frules"
         assert lab.node.cluster.files == {"etc/rules/local_rules.xml": text.encode()}
         assert "local_rules.xml was saved." in await lab.get(EDITOR)
@@ -143,10 +143,14 @@ def test_a_copy_of_a_shipped_rule_is_saved_into_the_local_file(tmp_path: Path) -
     on_ruleset(tmp_path, work)
 
 
-def test_what_somebody_else_saved_meanwhile_is_not_overwritten(tmp_path: Path) -> None:
+def test_a_concurrent_edit_is_not_overwritten(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         base = LOCAL.replace("ours", "older")
-        form = {"text": base.replace("level=", "frequency='3' level="), "base": base, "started": digest(b"x")}
+        form = {
+            "text": base.replace("level=", "frequency='3' level="),
+            "base": base,
+            "started": content_digest(b"x"),
+        }
         form["proof"] = next(iter(lab.console.sessions._all.values())).proof
         response = await lab.ask("POST", f"{EDITOR}?folder=etc/rules", form)
         assert response.status == 200 and isinstance(response.body.content, bytes)
@@ -161,7 +165,7 @@ def test_what_somebody_else_saved_meanwhile_is_not_overwritten(tmp_path: Path) -
 def test_a_refused_text_comes_back_with_the_reason(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["PUT /rules/files/local_rules.xml"] = answer_of({"detail": "rule 7 has no level"}, 400)
-        form = {"text": "<group>mine</group>", "base": LOCAL, "started": digest(LOCAL.encode())}
+        form = {"text": "<group>mine</group>", "base": LOCAL, "started": content_digest(LOCAL.encode())}
         form["proof"] = next(iter(lab.console.sessions._all.values())).proof
         response = await lab.ask("POST", f"{EDITOR}?folder=etc/rules", form)
         assert response.status == 200 and isinstance(response.body.content, bytes)
@@ -171,7 +175,7 @@ def test_a_refused_text_comes_back_with_the_reason(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_checking_tells_findings_and_the_difference(tmp_path: Path) -> None:
+def test_checking_shows_diagnostics_and_the_diff(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         asked: list[ApiCall] = []
 
@@ -183,7 +187,7 @@ def test_checking_tells_findings_and_the_difference(tmp_path: Path) -> None:
             }
 
         api.answers["POST /x/v1/validate"] = validate
-        form = {"text": "a\r\nb\r\n", "base": "a\n", "started": digest(b"a\n")}
+        form = {"text": "a\r\nb\r\n", "base": "a\n", "started": content_digest(b"a\n")}
         form["proof"] = next(iter(lab.console.sessions._all.values())).proof
         response = await lab.ask("POST", "/rules/files/decoders/new.xml/check?folder=etc/decoders", form)
         assert isinstance(response.body.content, bytes)
@@ -232,7 +236,7 @@ def test_a_draft_is_tried_on_logs_without_being_saved(tmp_path: Path) -> None:
             return {"faults": [], "trials": [judged] * len(asked[-1]["logs"])}
 
         api.answers["POST /x/v1/logtest/draft"] = trial
-        form = {"text": "a\r\n", "base": "", "started": digest(b""), "logs": "one\r\n\r\ntwo\r\n"}
+        form = {"text": "a\r\n", "base": "", "started": content_digest(b""), "logs": "one\r\n\r\ntwo\r\n"}
         form["proof"] = next(iter(lab.console.sessions._all.values())).proof
         response = await lab.ask("POST", f"{EDITOR}/check?folder=etc/rules", form)
         assert isinstance(response.body.content, bytes)
@@ -253,10 +257,10 @@ def test_a_draft_is_tried_on_logs_without_being_saved(tmp_path: Path) -> None:
     on_ruleset(tmp_path, work)
 
 
-def test_a_text_that_cannot_be_checked_now_stays(tmp_path: Path) -> None:
+def test_a_text_stays_in_the_editor_when_the_check_fails_to_run(tmp_path: Path) -> None:
     async def work(lab: Lab, api: PlayedApi) -> None:
         api.answers["POST /x/v1/validate"] = answer_of({"detail": "the call took too long"}, 500)
-        form = {"text": "a", "base": "", "started": digest(b"")}
+        form = {"text": "a", "base": "", "started": content_digest(b"")}
         form["proof"] = next(iter(lab.console.sessions._all.values())).proof
         response = await lab.ask("POST", f"{EDITOR}/check?folder=etc/rules", form)
         assert response.status == 200 and isinstance(response.body.content, bytes)
@@ -310,10 +314,10 @@ def test_files_are_deleted_and_nodes_reload(tmp_path: Path) -> None:
 
 
 def test_a_rule_is_found_in_its_text() -> None:
-    found = written(SHIPPED, 5710)
+    found = find_rule_source(SHIPPED, 5710)
     assert found is not None and (found.line, found.groups) == (6, "syslog,sshd,")
     assert found.text.startswith('<rule id="5710" level="5">') and found.text.endswith("</rule>")
-    assert written(SHIPPED, 571) is None and written("", 1) is None
+    assert find_rule_source(SHIPPED, 571) is None and find_rule_source("", 1) is None
 
 
 @pytest.mark.parametrize(
@@ -333,18 +337,18 @@ def test_a_rule_is_found_in_its_text() -> None:
         ),
     ],
 )
-def test_a_copy_takes_the_place_of_its_rule(rule: str, copy: str) -> None:
-    found = written(f'<var name="X">1</var><group name="g,">{rule}</group>', 7)
+def test_a_copy_overwrites_its_original_rule(rule: str, copy: str) -> None:
+    found = find_rule_source(f'<var name="X">1</var><group name="g,">{rule}</group>', 7)
     assert found is not None
-    assert overwriting(found) == f'<group name="g,">\n  {copy}\n</group>\n'
+    assert make_overwriting_copy(found) == f'<group name="g,">\n  {copy}\n</group>\n'
 
 
-def test_a_copy_stands_at_the_end() -> None:
+def test_a_copy_is_appended_to_the_file() -> None:
     assert with_copy("", "copy\n") == ("copy\n", 1)
     assert with_copy("a\nb\n\n\n", "copy\n") == ("a\nb\n\ncopy\n", 4)
 
 
-def test_relations_and_conditions() -> None:
+def test_parents_children_and_conditions_are_derived_from_a_rule() -> None:
     def rule(**details: Any) -> dict[str, Any]:
         return {"id": 7, "status": "enabled", "details": details}
 
@@ -354,4 +358,7 @@ def test_relations_and_conditions() -> None:
     assert parents_of(both) == [5, 6, 8] and children_of([both, rule()], 6) == [both]
     assert [(each.text, each.more) for each in conditions_of(both)][-2:] == [("a", ""), ("b", 'negate="yes"')]
     other = rule(overwrite="yes")
-    assert in_force([both, other]) is other and in_force([both, {**other, "status": "disabled"}]) is both
+    assert (
+        find_effective_rule([both, other]) is other
+        and find_effective_rule([both, {**other, "status": "disabled"}]) is both
+    )

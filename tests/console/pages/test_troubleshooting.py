@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.console.pages.troubleshooting import cause_of
+from garrison.console.pages.troubleshooting import find_likely_cause
 
 WRONG_KEY = (
     "(1404): Authentication error. Wrong key or corrupt payload. Message received from agent '001' at 'any'."
@@ -27,4 +27,4 @@ def test_a_refusal_counts_only_after_the_last_contact(
     status: str, code: int, keepalive: str | None, is_lost: bool, cause: str
 ) -> None:
     agent = {"status": status, "status_code": code, "lastKeepAlive": keepalive}
-    assert cause_of(agent, [(REFUSED, "m1", WRONG_KEY)], is_lost=is_lost) == cause
+    assert find_likely_cause(agent, [(REFUSED, "m1", WRONG_KEY)], is_lost=is_lost) == cause

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from garrison.console.visit import digest
+from garrison.console.visit import content_digest
 from garrison.core.errors import Refused
 from garrison.filesync.precondition import CHANGED
 from tests.support.console.pages import console
@@ -23,27 +23,27 @@ async def test_a_version_is_compared_and_restored(tmp_path: Path) -> None:
         lab.node.cluster.held = {CONF: [NOW, BEFORE, ODD]}
         page = await lab.get(PAGE)
         assert page.count("api:ann") == 3 and "Choose a version." in page and 'href="/groups/web"' in page
-        page = await lab.get(f"{PAGE}&version={digest(BEFORE)}")
-        assert "<ins>+ &lt;!-- new &amp; better --&gt;</ins>" in page and digest(NOW) in page
-        assert "The file is not text" in await lab.get(f"{PAGE}&version={digest(ODD)}")
+        page = await lab.get(f"{PAGE}&version={content_digest(BEFORE)}")
+        assert "<ins>+ &lt;!-- new &amp; better --&gt;</ins>" in page and content_digest(NOW) in page
+        assert "The file is not text" in await lab.get(f"{PAGE}&version={content_digest(ODD)}")
 
-        form = {"file": CONF, "version": digest(BEFORE), "now": digest(NOW)}
+        form = {"file": CONF, "version": content_digest(BEFORE), "now": content_digest(NOW)}
         assert await lab.post("/files/versions", **form) == PAGE
         assert lab.node.cluster.files == {CONF: BEFORE}
-        assert lab.node.cluster.wanted == {CONF: (digest(NOW),)}
+        assert lab.node.cluster.wanted == {CONF: (content_digest(NOW),)}
         assert "was restored on all nodes." in await lab.get(PAGE)
 
 
 @played
-async def test_a_file_that_is_gone_comes_back_only_where_none_is(tmp_path: Path) -> None:
+async def test_a_deleted_file_is_restored_only_if_it_is_still_absent(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         lab.node.cluster.held = {CONF: [BEFORE]}
-        await lab.post("/files/versions", file=CONF, version=digest(BEFORE), now="")
+        await lab.post("/files/versions", file=CONF, version=content_digest(BEFORE), now="")
         assert lab.node.cluster.wanted == {CONF: ("absent",)}
 
 
 @played
-async def test_nothing_is_restored_over_what_somebody_changed_meanwhile(tmp_path: Path) -> None:
+async def test_a_restore_never_overwrites_a_concurrent_edit(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
         lab.node.cluster.held = {CONF: [NOW, BEFORE]}
 
@@ -51,9 +51,11 @@ async def test_nothing_is_restored_over_what_somebody_changed_meanwhile(tmp_path
             raise Refused("it has changed", CHANGED)
 
         lab.node.cluster.change_file = changed  # type: ignore[method-assign]
-        await lab.post("/files/versions", file=CONF, version=digest(BEFORE), now=digest(b"older"))
+        await lab.post(
+            "/files/versions", file=CONF, version=content_digest(BEFORE), now=content_digest(b"older")
+        )
         assert "Nothing was restored. Check the file again." in await lab.get(PAGE)
-        await lab.post("/files/versions", file=CONF, version=digest(b"none"), now="")
+        await lab.post("/files/versions", file=CONF, version=content_digest(b"none"), now="")
         assert "Not restored: no such version" in await lab.get(PAGE)
 
 

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 from msgspec.structs import asdict
 
-from garrison.console.texts.update_command import update_command
-from garrison.core.rpc import TABLE, convert, plain
-from garrison.vulnerabilities.decisions import FindingDecision, stamped
+from garrison.console.texts.update_command import build_update_command
+from garrison.core.rpc import TABLE, convert, to_json_values
+from garrison.vulnerabilities.decisions import FindingDecision, stamp_decision
 from garrison.vulnerabilities.rpc import ChangeDecisions, FindingFilter, FindingQuery
 from tests.api.lab import answer_plainly, furnish
 from tests.support.console.pages import Lab, console
@@ -31,14 +31,14 @@ async def fleet(folder: Path) -> AsyncIterator[Lab]:
     kept: list[FindingDecision] = []
 
     def answer(kind: type, given: dict[str, Any]) -> object:
-        return plain(engine.ask(kind, **asdict(convert(given["wanted"], FindingFilter))))
+        return to_json_values(engine.ask(kind, **asdict(convert(given["wanted"], FindingFilter))))
 
     def decide(given: dict[str, Any]) -> object:
         change = convert(given, ChangeDecisions)
-        added = [stamped(each, "wazuh", day(1)) for each in change.add]
+        added = [stamp_decision(each, "wazuh", day(1)) for each in change.add]
         kept[:] = [each for each in kept if each.id != change.remove] + added
         engine.decide(*kept)
-        return {"added": plain(added)}
+        return {"added": to_json_values(added)}
 
     with FindingLab(folder) as engine:
         engine.use(make_feed(folder / "sources"))
@@ -50,7 +50,7 @@ async def fleet(folder: Path) -> AsyncIterator[Lab]:
             answer_plainly(lab.node)
             answers = lab.node.cluster.answers
             answers |= {TABLE[kind].name: partial(answer, kind) for kind in FindingQuery.__subclasses__()}
-            answers |= {"decide": decide, "decisions": lambda _: plain(kept)}
+            answers |= {"decide": decide, "decisions": lambda _: to_json_values(kept)}
             yield lab
 
 
@@ -109,8 +109,8 @@ async def test_a_cluster_without_a_feed_does_not_look_safe(tmp_path: Path) -> No
 
 def test_an_agent_cannot_put_shell_text_or_options_into_a_command() -> None:
     assert (
-        update_command("rocky:9", ["a;id", "$(id)", "-y", "ssh-", "a\n", "libstdc++"])
+        build_update_command("rocky:9", ["a;id", "$(id)", "-y", "ssh-", "a\n", "libstdc++"])
         == "sudo dnf upgrade libstdc++"
     )
-    assert update_command("debian:12", ["a b"]) == update_command("windows:11", ["a"]) == ""
-    assert update_command("debian:12", ["linux-image-6.1.0-9-amd64"]).endswith("--with-new-pkgs")
+    assert build_update_command("debian:12", ["a b"]) == build_update_command("windows:11", ["a"]) == ""
+    assert build_update_command("debian:12", ["linux-image-6.1.0-9-amd64"]).endswith("--with-new-pkgs")

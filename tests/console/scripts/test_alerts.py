@@ -104,7 +104,7 @@ def test_alerts_come_on_top_and_equal_ones_are_folded(page: Page, tap: Tap) -> N
     assert not barriers(page)
 
 
-def test_what_a_log_holds_stays_text(page: Page, tap: Tap) -> None:
+def test_html_in_a_log_is_shown_as_text(page: Page, tap: Tap) -> None:
     rule = {"id": '7"/../..?x=<b>', "level": 12, "description": HOSTILE, "groups": HOSTILE}
     tap.send(
         "alert", {**ALERT, "rule": rule, "full_log": f"{HOSTILE}\udcd6", "data": {HOSTILE: {"a": HOSTILE}}}
@@ -122,7 +122,7 @@ def test_what_a_log_holds_stays_text(page: Page, tap: Tap) -> None:
     assert HOSTILE in page.locator("textarea").input_value()
 
 
-def test_logs_of_other_encodings_are_read_as_the_reader_chose(page: Page, tap: Tap) -> None:
+def test_logs_are_decoded_with_the_selected_encoding(page: Page, tap: Tap) -> None:
     log = "登录失败 7".encode("gb18030").decode("utf-8", "surrogateescape")
     tap.alert(7, full_log=log, data={"user": log})
     expect(page.locator(ROWS)).to_have_count(2)
@@ -144,7 +144,7 @@ def test_logs_of_other_encodings_are_read_as_the_reader_chose(page: Page, tap: T
     expect(page.locator("#log-1")).to_be_visible()  # where such a link leads: its alert is open
 
 
-def test_somebody_who_reads_is_not_disturbed(page: Page, tap: Tap) -> None:
+def test_new_alerts_do_not_move_the_list_while_the_user_reads(page: Page, tap: Tap) -> None:
     page.locator(ROWS).first.hover()
     tap.alert(1)
     expect(page.locator("#live-state")).to_contain_text("paused · 1 waiting")
@@ -161,7 +161,7 @@ def test_somebody_who_reads_is_not_disturbed(page: Page, tap: Tap) -> None:
     expect(page.locator("#live-state")).to_contain_text("paused · 1 waiting")
 
 
-def test_gaps_are_told_and_lead_to_what_is_missing(page: Page, tap: Tap) -> None:
+def test_gaps_are_shown_with_a_link_to_the_missing_alerts(page: Page, tap: Tap) -> None:
     tap.send("gap", {"missed": 230})
     gap = page.locator(f"{ROWS}.gap")
     expect(gap).to_contain_text("230 alerts are not shown")
@@ -173,7 +173,7 @@ def test_gaps_are_told_and_lead_to_what_is_missing(page: Page, tap: Tap) -> None
     assert tap.streams == before + 1
 
 
-def test_a_flood_leaves_a_list_that_ends(page: Page, tap: Tap) -> None:
+def test_the_list_stays_bounded_in_a_flood(page: Page, tap: Tap) -> None:
     page.keyboard.press("p")
     for rule in range(1, 702):
         tap.alert(rule)

@@ -53,7 +53,7 @@ def checks(place: ServedConsole) -> int:
     return len(place.api.asked("POST /x/v1/validate"))
 
 
-def test_findings_and_difference_come_while_somebody_types(chromium: Browser, place: ServedConsole) -> None:
+def test_diagnostics_and_diff_update_while_the_user_types(chromium: Browser, place: ServedConsole) -> None:
     with visitor(chromium, place.url, place.password) as page:
         page.goto(f"{place.url}/groups/web")
         expect(page.locator("#verdict")).to_contain_text("No problems found")
@@ -115,7 +115,7 @@ def test_nothing_is_checked_while_an_input_method_composes(chromium: Browser, pl
         assert checks(place) == before + 1
 
 
-def test_a_text_that_is_not_saved_comes_back(chromium: Browser, place: ServedConsole) -> None:
+def test_an_unsaved_draft_is_restored(chromium: Browser, place: ServedConsole) -> None:
     with visitor(chromium, place.url, place.password) as page:
         page.goto(f"{place.url}/groups/web")
         page.locator("#text").fill("<agent_config>mine</agent_config>")
@@ -129,7 +129,7 @@ def test_a_text_that_is_not_saved_comes_back(chromium: Browser, place: ServedCon
         expect(page.locator("[data-restored]")).to_be_hidden()
 
 
-def test_who_is_logged_out_keeps_his_text(chromium: Browser, place: ServedConsole) -> None:
+def test_a_draft_survives_a_logout(chromium: Browser, place: ServedConsole) -> None:
     with visitor(chromium, place.url, place.password) as page:
         page.goto(f"{place.url}/groups/web")
         page.context.clear_cookies()
@@ -152,7 +152,7 @@ def test_a_refused_form_leads_back_to_its_page_with_the_reason(
         assert page.url == f"{place.url}/groups?search=we"
 
 
-def test_saving_by_keys_alone(chromium: Browser, place: ServedConsole) -> None:
+def test_a_file_can_be_saved_with_the_keyboard_alone(chromium: Browser, place: ServedConsole) -> None:
     with visitor(chromium, place.url, place.password) as page:
         page.goto(f"{place.url}/groups/web")
         page.locator("#text").fill("<agent_config>\n</agent_config>\n")

@@ -22,7 +22,7 @@ def prepare(lab: Lab, api: PlayedApi) -> None:
     api.answers["GET /x/v1/alerts/histogram"] = COUNTED
 
 
-def test_a_filter_gets_a_name_and_is_found_by_it(tmp_path: Path) -> None:
+def test_a_filter_can_be_saved_and_opened_by_name(tmp_path: Path) -> None:
     with (
         served_console(tmp_path, prepare) as place,
         browser() as chromium,

@@ -6,14 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.console.texts.differences import MAX_COMPARED, MAX_SHOWN, differences, merged
+from garrison.console.texts.differences import MAX_COMPARED, MAX_SHOWN, diff_texts, merge_texts
 
 TEXTS = st.lists(st.sampled_from(["a", "b", "c", ""]), max_size=12).map("\n".join)
 
 
 def shown(before: str, after: str) -> str:
     signs = {"same": " ", "added": "+", "removed": "-", "gap": "~"}
-    return "".join(f"{signs[line.kind]}{line.text}|" for line in differences(before, after).lines)
+    return "".join(f"{signs[line.kind]}{line.text}|" for line in diff_texts(before, after).lines)
 
 
 @pytest.mark.parametrize(
@@ -28,12 +28,12 @@ def shown(before: str, after: str) -> str:
         ("x\n1\n2\nx\n", "y\n1\n2\ny\n", "-x|+y| 1| 2|-x|+y|"),
     ],
 )
-def test_changed_lines_stand_between_those_around_them(before: str, after: str, expected: str) -> None:
+def test_changed_lines_are_shown_with_context(before: str, after: str, expected: str) -> None:
     assert shown(before, after) == expected
 
 
 def test_lines_carry_the_number_they_have_in_their_text() -> None:
-    found = differences("a\nb\nc\n", "new\na\nc\n")
+    found = diff_texts("a\nb\nc\n", "new\na\nc\n")
     assert [(line.kind, line.number) for line in found.lines] == [
         ("added", 1),
         ("same", 2),
@@ -42,17 +42,17 @@ def test_lines_carry_the_number_they_have_in_their_text() -> None:
     ]
 
 
-def test_what_is_too_long_to_compare_counts_as_replaced() -> None:
+def test_a_text_too_long_to_compare_counts_as_replaced() -> None:
     before = "".join(f"old {number}\nboth\n" for number in range(MAX_COMPARED))
-    found = differences(before, before.replace("old", "new"))
+    found = diff_texts(before, before.replace("old", "new"))
     assert found.added == found.removed == 2 * MAX_COMPARED - 1
     assert len(found.lines) == MAX_SHOWN
     assert found.left_out > 0
 
 
 @given(TEXTS, TEXTS)
-def test_the_removed_and_the_added_are_the_difference(before: str, after: str) -> None:
-    found = differences(before, after)
+def test_the_counts_and_line_numbers_of_a_diff_match_its_texts(before: str, after: str) -> None:
+    found = diff_texts(before, after)
     kinds = [line.kind for line in found.lines]
     assert (kinds.count("added"), kinds.count("removed")) == (found.added, found.removed)
     new = after.removesuffix("\n").split("\n")
@@ -68,19 +68,23 @@ def test_the_removed_and_the_added_are_the_difference(before: str, after: str) -
         ("a\nM\nc\nd\ne", "a\nT\nc\nd\ne", "a\n<<<<<<<\nM\n=======\nT\n>>>>>>>\nc\nd\ne"),
     ],
 )
-def test_two_changes_become_one_text(mine: str, theirs: str, expected: str) -> None:
-    found = merged("a\nb\nc\nd\ne", mine, theirs)
+def test_two_edits_are_merged_with_conflicts_marked(mine: str, theirs: str, expected: str) -> None:
+    found = merge_texts("a\nb\nc\nd\ne", mine, theirs)
     assert found.text == expected
     assert found.conflicts == ((2,) if "<<<" in expected else ())
 
 
 @given(TEXTS, TEXTS)
-def test_who_changed_alone_gets_his_text(base: str, changed: str) -> None:
-    for found in (merged(base, changed, base), merged(base, base, changed), merged(base, changed, changed)):
+def test_a_one_sided_change_merges_without_conflicts(base: str, changed: str) -> None:
+    for found in (
+        merge_texts(base, changed, base),
+        merge_texts(base, base, changed),
+        merge_texts(base, changed, changed),
+    ):
         assert (found.text, found.conflicts) == (changed, ())
 
 
 @given(TEXTS, TEXTS, TEXTS)
-def test_nothing_that_somebody_added_is_lost(base: str, mine: str, theirs: str) -> None:
-    found = merged(base, f"mine\n{mine}", f"{theirs}\ntheirs")
+def test_a_merge_keeps_the_added_lines_of_both_sides(base: str, mine: str, theirs: str) -> None:
+    found = merge_texts(base, f"mine\n{mine}", f"{theirs}\ntheirs")
     assert {"mine", "theirs"} <= set(found.text.split("\n"))

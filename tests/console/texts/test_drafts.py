@@ -8,7 +8,7 @@ from garrison.console.texts.drafts import draft_of_file, draft_of_form, merge_dr
 from garrison.console.visit import FormFields
 
 
-def test_a_draft_comes_back_from_a_form_as_it_went() -> None:
+def test_a_draft_round_trips_through_a_form() -> None:
     draft = draft_of_file(b"one\r\ntwo \xe4\xb8\xad\n")
     assert draft is not None
     assert draft.text == "one\ntwo 中\n"
@@ -20,7 +20,7 @@ def test_a_file_that_is_no_utf8_is_not_opened() -> None:
     assert draft_of_file(b"\xd6\xd0") is None
 
 
-def test_a_draft_moves_onto_what_somebody_else_saved() -> None:
+def test_a_draft_is_rebased_onto_a_concurrent_edit() -> None:
     first, second = draft_of_file(b"a\nb\nc\n"), draft_of_file(b"a\nb\nC\n")
     assert first is not None and second is not None
     mine = draft_of_form(

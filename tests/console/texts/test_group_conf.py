@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.console.texts.group_conf import OptionConflict, conflicts
+from garrison.console.texts.group_conf import OptionConflict, find_conflicts
 
 
 def conf(inner: str, conditions: str = "") -> str:
@@ -15,13 +15,13 @@ SIZE = "<client_buffer><queue_size>{}</queue_size></client_buffer>"
 FILE = "<localfile><location>/var/log/{}</location></localfile>"
 
 
-def test_options_with_two_values_clash() -> None:
+def test_an_option_with_different_values_in_two_groups_conflicts() -> None:
     texts = {
         "default": conf(SIZE.format(5000)),
         "web": conf(SIZE.format(9000)),
         "db": conf(SIZE.format(9000)),
     }
-    assert conflicts(texts) == [OptionConflict("client_buffer/queue_size", ("default", "web", "db"))]
+    assert find_conflicts(texts) == [OptionConflict("client_buffer/queue_size", ("default", "web", "db"))]
 
 
 @pytest.mark.parametrize(
@@ -36,5 +36,5 @@ def test_options_with_two_values_clash() -> None:
         ('<!DOCTYPE x [<!ENTITY a "b">]>' + conf(SIZE.format("&a;")), conf(SIZE.format(2))),
     ],
 )
-def test_what_adds_up_or_is_no_xml_does_not_clash(first: str, second: str) -> None:
-    assert conflicts({"default": first, "web": second}) == []
+def test_additive_options_and_invalid_xml_give_no_conflict(first: str, second: str) -> None:
+    assert find_conflicts({"default": first, "web": second}) == []

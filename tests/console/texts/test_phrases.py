@@ -20,7 +20,7 @@ from garrison.cluster.status import health
 from garrison.console.alerts.rows import with_translations
 from garrison.console.languages import CHINESE
 from garrison.console.texts.phrases import PLACEHOLDER, Phrasebook
-from garrison.console.translations import phrasebook, read_phrases
+from garrison.console.translations import load_phrasebook, read_phrases
 
 BOOK = Phrasebook([("rule 7", "login of $(user) failed from $(ip).", "$(ip) 上的 $(user) 登录失败。")])
 
@@ -43,7 +43,7 @@ def test_only_a_clear_sentence_of_the_topic_is_translated(
 
 
 def test_a_sentence_within_a_sentence_is_translated() -> None:
-    found = phrasebook(CHINESE).translate("problem", "it takes no agents: this node is drained")
+    found = load_phrasebook(CHINESE).translate("problem", "it takes no agents: this node is drained")
     assert found == "不接入代理：该节点已排空"
 
 
@@ -60,7 +60,7 @@ def test_a_live_alert_keeps_its_members_and_gets_a_translation() -> None:
 def test_each_phrase_is_found_and_keeps_its_values() -> None:
     for topic, english, chinese in read_phrases(CHINESE):
         assert set(PLACEHOLDER.findall(english)) == set(PLACEHOLDER.findall(chinese)), english
-        assert phrasebook(CHINESE).translate(topic, english) == chinese
+        assert load_phrasebook(CHINESE).translate(topic, english) == chinese
 
 
 def starter_rules() -> Iterator[tuple[str, str]]:
@@ -105,7 +105,7 @@ def test_list_the_sentences_without_a_translation() -> None:
         *(("action", kind) for kind in get_args(Kind)),
         *(("right", text) for text, _ in ACTIONS.values()),
     ]
-    missing = [each for each in sentences if phrasebook(CHINESE).translate(*each) is None]
+    missing = [each for each in sentences if load_phrasebook(CHINESE).translate(*each) is None]
     assert len(sentences) - len(missing) > 600
     if missing:
         pytest.xfail("".join(f'\nmsgctxt "{topic}"\nmsgid "{text}"\nmsgstr ""\n' for topic, text in missing))

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.console.texts.silence_rule import IDS, SilenceScope, free_id, silence_rule
+from garrison.console.texts.silence_rule import IDS, SilenceScope, find_free_id, render_silence_rule
 from tests.analysis.lab import Lab, child
 
 SEVERE = f'<group name="g,">{child(101, "<match>severe</match>")}</group>'
 
 
 def lab_with(reason: str = "", **scope: str) -> Lab:
-    text = silence_rule(119000, 100, SilenceScope(**scope), reason)
+    text = render_silence_rule(119000, 100, SilenceScope(**scope), reason)
     lab = Lab(SEVERE + text.encode().decode("latin-1"), is_log_test=False)
     assert not lab.program.warnings
     return lab
@@ -31,7 +31,7 @@ def test_all_conditions_must_match() -> None:
 
 
 @pytest.mark.parametrize("text", ["/var/log/a.log", "C:\\日志\\", "x|.*", "</rule><!-- $VAR $(a) &amp;\n"])
-def test_values_from_logs_stay_values(text: str) -> None:
+def test_special_characters_in_log_values_match_literally(text: str) -> None:
     lab = lab_with(text, location=text)
     assert lab.id("a", location=text) == lab.id("a", location=text, agent="001") == 119000
     assert lab.id("a", location=f"x{text}") == 100
@@ -44,5 +44,5 @@ def test_an_invalid_address_is_refused(address: str) -> None:
 
 
 def test_the_id_is_free_in_the_file_and_in_the_ruleset() -> None:
-    assert free_id('<rule id="119000" level="1">', [119001]) == 119002
-    assert free_id("", IDS) is None
+    assert find_free_id('<rule id="119000" level="1">', [119001]) == 119002
+    assert find_free_id("", IDS) is None

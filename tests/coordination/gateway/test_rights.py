@@ -93,7 +93,7 @@ async def test_a_worker_calls_what_is_in_the_table_and_nothing_else() -> None:
     assert heard == set(CALLS) == rights.CALLABLE
 
 
-def test_a_worker_reads_and_writes_what_is_in_the_table_and_nothing_else() -> None:
+def test_a_worker_can_access_only_the_allowed_buckets() -> None:
     node_info = json.dumps({"name": "w1", "node": "w1", "id": "w1"}).encode()
     names = known_names()
     assert {name for name in names if rights.may_read(name)} == BUCKETS
@@ -121,7 +121,7 @@ def test_a_legal_entry_in_another_name_is_refused(bucket: str, key: str, value: 
     assert not rights.may_write("w1", bucket, key, json.dumps(value).encode())
 
 
-def test_keepalives_and_alerts_are_told_in_the_own_name() -> None:
+def test_a_worker_publishes_keepalives_and_alerts_only_in_its_own_name() -> None:
     mine, other = json.dumps({"node": "w1"}).encode(), json.dumps({"node": "m1"}).encode()
     assert rights.may_publish("w1", "status.seen", mine)
     assert not rights.may_publish("w1", "status.seen", other)
@@ -130,7 +130,7 @@ def test_keepalives_and_alerts_are_told_in_the_own_name() -> None:
 
 
 @played
-async def test_a_question_of_no_known_kind_is_refused_and_counted() -> None:
+async def test_a_request_of_an_unknown_kind_is_refused_and_counted() -> None:
     hub = Hub(FakeClock())
     gateway = gateway_of(hub)
     for command in ("__class__", "answer", "_write", "run", "eval", ""):

@@ -72,7 +72,7 @@ def test_another_key_or_cluster_name_does_not_finish_the_handshake(
     asyncio.run(play())
 
 
-def test_members_with_different_keys_name_each_other_and_keep_running(tmp_path: Path) -> None:
+def test_members_with_different_keys_report_each_other_and_keep_running(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path, 3) as (first, _, odd):
             # No engine has started yet, because this task has not waited.
@@ -84,7 +84,7 @@ def test_members_with_different_keys_name_each_other_and_keep_running(tmp_path: 
     asyncio.run(play())
 
 
-def test_a_killed_engine_is_started_again_and_watches_go_on(tmp_path: Path) -> None:
+def test_a_killed_nats_server_is_restarted_and_watches_continue(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
             bucket = await link.bucket("agents")
@@ -149,7 +149,7 @@ async def put(bucket: Any, key: str) -> bool:
 
 
 @pytest.mark.slow
-def test_three_members_lose_one_and_nothing_that_was_acknowledged(tmp_path: Path) -> None:
+def test_losing_one_of_three_members_loses_no_acknowledged_write(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path, 3) as members, linked(members[1], "two", members[1:]) as link:
             await until(lambda: made(link))
@@ -203,7 +203,7 @@ async def advance(clock: FakeClock, hub: Hub, seconds: float) -> None:
         hub.bell.ring()
 
 
-def test_one_candidate_holds_the_lease_and_another_follows_it() -> None:
+def test_one_candidate_holds_the_lease_and_another_takes_over() -> None:
     async def play() -> None:
         clock = FakeClock()
         hub = Hub(clock)
@@ -244,7 +244,7 @@ def node_info(name: str, address: str = "10.0.0.1", instance: str = "1") -> Node
     )
 
 
-def test_cards_show_who_is_alive_and_a_name_is_taken_once() -> None:
+def test_presence_lists_live_nodes_and_a_name_is_unique() -> None:
     async def play() -> None:
         clock = FakeClock()
         hub = Hub(clock)

@@ -26,7 +26,9 @@ from tests.support.wait import until
     burst=st.floats(0, 200),
     steps=st.lists(st.tuples(st.floats(-1, 3), st.integers(1, 30)), max_size=60),
 )
-def test_no_more_tokens_than_time_gave(per_s: float, burst: float, steps: list[tuple[float, int]]) -> None:
+def test_the_token_bucket_never_exceeds_its_rate_and_burst(
+    per_s: float, burst: float, steps: list[tuple[float, int]]
+) -> None:
     """For any clock, the bucket gives at most the burst and the rate, and the full burst after a pause."""
     bucket, now, first, latest = RateLimit(burst=burst, per_s=per_s), 100.0, 100.0, 100.0
     taken = int(bucket.allows("", now))
@@ -38,7 +40,7 @@ def test_no_more_tokens_than_time_gave(per_s: float, burst: float, steps: list[t
     assert bucket.allows("", latest + 2 / per_s), "a pause fills the bucket"
 
 
-def test_sources_take_turns_and_a_crowd_waits_for_itself() -> None:
+def test_sources_take_turns_and_a_busy_source_delays_only_itself() -> None:
     stile: AdmissionQueue[str] = AdmissionQueue(10.0)
     burst = int(10 * BURST_S)
     assert [stile.enter(f"crowd{n}", "crowd", 0, 0) for n in range(100)] == [True] * burst + [False] * (
@@ -52,7 +54,7 @@ def test_sources_take_turns_and_a_crowd_waits_for_itself() -> None:
     assert stile.delayed == 100 - burst + 1
 
 
-def test_handshakes_that_others_owe_an_answer_are_bounded() -> None:
+def test_unanswered_handshakes_are_bounded() -> None:
     stile: AdmissionQueue[str] = AdmissionQueue(1000.0, max_unfinished=3)
     assert not stile.enter("a", "s", 0, 3) and not stile.enter("b", "s", 0, 0), (
         "a new connection does not overtake"
@@ -63,7 +65,7 @@ def test_handshakes_that_others_owe_an_answer_are_bounded() -> None:
     assert len(stile) == 0
 
 
-def test_the_last_of_the_longest_crowd_goes_when_the_line_is_too_long_and_nobody_waits_for_ever() -> None:
+def test_a_full_queue_drops_the_newest_of_the_largest_source_and_waits_expire() -> None:
     stile: AdmissionQueue[str] = AdmissionQueue(1.0, max_in_line=3)
     stile.enter("in", "s", 0, 0)
     for number, (peer, source) in enumerate((("a1", "a"), ("a2", "a"), ("b1", "b"))):
@@ -76,7 +78,7 @@ def test_the_last_of_the_longest_crowd_goes_when_the_line_is_too_long_and_nobody
     assert stile.due(STAY_S + 2, 0) == ["b2"]
 
 
-def test_without_a_rate_everybody_goes_in() -> None:
+def test_without_a_rate_limit_all_agents_are_admitted() -> None:
     stile: AdmissionQueue[str] = AdmissionQueue(0)
     assert all(stile.enter(str(number), "s", 0, 10_000) for number in range(10_000))
 
@@ -94,7 +96,7 @@ def options(**more: Any) -> InternalOptions:
     return InternalOptions(remoted_response_timeout_s=5, **more)
 
 
-def test_a_crowd_is_let_in_at_its_rate_and_a_connected_agent_does_not_wait(tmp_path: Path) -> None:
+def test_new_agents_are_admitted_at_the_rate_and_connected_ones_do_not_wait(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, options(garrison_admit_per_s=10))) as node:
             here = await StockAgent(WEB).connect(node.port)
@@ -122,7 +124,7 @@ def test_a_crowd_is_let_in_at_its_rate_and_a_connected_agent_does_not_wait(tmp_p
     scene(play())
 
 
-def test_who_gives_up_in_the_line_is_forgotten(tmp_path: Path) -> None:
+def test_an_agent_that_disconnects_leaves_the_queue(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, options(garrison_admit_per_s=1))) as node:
             crowd = [await StockAgent(agent).connect(node.port) for agent in crowd_of(node, 5)]
@@ -135,7 +137,7 @@ def test_who_gives_up_in_the_line_is_forgotten(tmp_path: Path) -> None:
     scene(play())
 
 
-def test_what_waits_in_the_line_is_bounded_in_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_memory_of_queued_connections_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(admission, "MAX_UNIDENTIFIED_BYTES", 64 * 1024)
 
     async def play() -> None:
@@ -151,7 +153,7 @@ def test_what_waits_in_the_line_is_bounded_in_memory(tmp_path: Path, monkeypatch
     scene(play())
 
 
-def test_a_node_takes_no_more_agents_than_it_may(tmp_path: Path) -> None:
+def test_a_node_refuses_agents_above_its_maximum(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path, options(garrison_max_agents=3))) as node:
             assert node.server.max_agents() == 3

@@ -14,14 +14,14 @@ def room(maximum: int = 6, max_of_source: int = 4, max_bytes: int = 10_000) -> P
     )
 
 
-def test_a_crowd_of_one_source_drives_out_itself() -> None:
+def test_a_flood_from_one_source_evicts_only_its_own_connections() -> None:
     waiting = room()
     assert waiting.add("good", "10.0.0.1", 0) == []
     gone = [peer for n in range(8) for peer in waiting.add(f"bad{n}", "10.6.6.6", n)]
     assert gone == ["bad0", "bad1", "bad2", "bad3"] and "good" in waiting
 
 
-def test_when_all_places_are_taken_the_oldest_of_the_largest_source_goes() -> None:
+def test_a_full_table_evicts_the_oldest_connection_of_the_largest_source() -> None:
     waiting = room()
     waiting.add("good", "10.0.0.1", 0)
     for n in range(3):
@@ -31,7 +31,7 @@ def test_when_all_places_are_taken_the_oldest_of_the_largest_source_goes() -> No
     assert waiting.add("late", "10.0.0.2", 9) == ["a0"] and len(waiting) == 6
 
 
-def test_a_balancer_stands_for_many() -> None:
+def test_a_balancer_is_exempt_from_the_limit_per_source() -> None:
     waiting = room()
     gone = [peer for n in range(6) for peer in waiting.add(f"p{n}", "10.0.0.1", n, is_shared=True)]
     assert gone == []
@@ -48,7 +48,7 @@ def test_memory_has_one_bound_but_a_hello_always_fits() -> None:
     assert waiting.may_hold("p1", 3_000) and waiting.may_hold("nobody", 10**9)
 
 
-def test_nobody_stays_longer_than_the_time() -> None:
+def test_pending_connections_expire_after_the_timeout() -> None:
     waiting = room()
     waiting.add("a", "10.0.0.1", 0)
     waiting.add("b", "10.0.0.1", 30)
@@ -57,7 +57,7 @@ def test_nobody_stays_longer_than_the_time() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(0, 12), st.integers(0, 5000)), max_size=60))
-def test_bounds_hold_whatever_happens(steps: list[tuple[int, int, int]]) -> None:
+def test_limits_hold_for_any_sequence_of_operations(steps: list[tuple[int, int, int]]) -> None:
     waiting = room()
     held: dict[str, int] = {}
     for now, (source, number, size) in enumerate(steps):

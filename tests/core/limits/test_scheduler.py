@@ -16,7 +16,7 @@ from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 
-def test_a_round_is_spent_and_the_next_begins_anew() -> None:
+def test_an_exhausted_budget_is_renewed_in_the_next_turn() -> None:
     turns: FairScheduler[str] = FairScheduler(maximum=100)
     turns.spend(99)
     assert not turns.is_spent
@@ -42,7 +42,7 @@ def test_a_turn_serves_peers_by_their_work(messages: int, events: int, size_byte
         turns.wait(peer)
     turns.begin()
     while turns.next() is not None:
-        turns.spend_step(messages, size_bytes)
+        turns.spend_messages(messages, size_bytes)
         turns.spend(events)
     assert len(turns) == 1000 - served and served in turns
 
@@ -57,7 +57,7 @@ def test_each_peer_has_one_step_in_a_turn() -> None:
     assert [turns.next(), turns.next()] == [4, None]
 
 
-def test_those_who_wait_are_bounded() -> None:
+def test_the_number_of_waiting_peers_is_bounded() -> None:
     turns: FairScheduler[int] = FairScheduler(maximum=1, max_waiting=2)
     turns.spend(1)
     turns.wait(1)
@@ -93,7 +93,7 @@ def test_a_flood_of_many_agents_leaves_everybody_else_a_turn(tmp_path: Path) -> 
     scene(play())
 
 
-def test_what_waits_for_its_turn_is_read_although_the_agent_goes(tmp_path: Path) -> None:
+def test_queued_data_is_read_after_the_agent_disconnects(tmp_path: Path) -> None:
     async def play() -> None:
         async with running(Node(tmp_path)) as node:
             node.known.update({agent.id: agent for agent in AGENTS})

@@ -17,7 +17,7 @@ def test_sources_are_served_in_turn() -> None:
     assert line.take("again", "a")
 
 
-def test_who_leaves_is_not_served() -> None:
+def test_a_client_that_leaves_is_not_served() -> None:
     line: SlotQueue[str] = SlotQueue(1)
     line.take("first", "a")
     line.take("a1", "a")
@@ -29,7 +29,7 @@ def test_who_leaves_is_not_served() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from("tgl"), st.integers(0, 4)), max_size=80), st.integers(1, 3))
-def test_never_more_are_served_than_there_are_places(steps: list[tuple[str, int]], places: int) -> None:
+def test_served_clients_never_exceed_the_number_of_slots(steps: list[tuple[str, int]], places: int) -> None:
     line: SlotQueue[int] = SlotQueue(places)
     served: set[int] = set()
     waiting: dict[int, str] = {}

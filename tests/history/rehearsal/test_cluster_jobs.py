@@ -27,7 +27,7 @@ from garrison.history.rehearsal.rpc import (
     SendRequestChunk,
     ShowJob,
     StartJob,
-    pieces_of,
+    split_into_chunks,
 )
 from garrison.registry.model import Agent
 from tests.history.rehearsal.past import PERIOD, event, process_order, remember
@@ -59,7 +59,7 @@ def on_nodes(folder: Path, work: Callable[[Hub, Dispatcher, Dispatcher], Awaitab
 
 
 async def start(node: Dispatcher, task: JobTask | None = None, group: str = "") -> str:
-    pieces = pieces_of(JobRequest(task=task or QuietTask(), period=PERIOD, group=group))
+    pieces = split_into_chunks(JobRequest(task=task or QuietTask(), period=PERIOD, group=group))
     for piece in pieces:
         await node.run(SendRequestChunk(piece))
     return (await node.run(StartJob(pieces[0].upload))).id
@@ -73,7 +73,7 @@ async def end(node: Dispatcher, job: str, *, stop: bool = False) -> JobStatus:
 
 
 @pytest.mark.timeout(300)
-def test_a_large_order_and_report_travel_in_pieces_and_any_node_shows_them(tmp_path: Path) -> None:
+def test_a_large_job_and_report_are_sent_in_chunks_and_any_node_shows_them(tmp_path: Path) -> None:
     names = tuple(f"n{number}.{'x' * 60}.{'y' * 60}.example" for number in range(2_100))
     remember(tmp_path / "a", [event(1, name) for name in names[:600]])
     remember(tmp_path / "b", [event(1, names[-1]), event(2, names[-2], agent=2)])

@@ -6,7 +6,7 @@ import pytest
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.source import with_files
-from garrison.history.rehearsal.idle_rules import idle_rules, rule_positions
+from garrison.history.rehearsal.idle_rules import find_idle_rules, rule_positions
 from tests.history.rehearsal.past import LOCAL, ROOT_RULE, RULESET, rule, rule_file
 
 CHILD = rule(101, "<if_sid>100</if_sid>")
@@ -37,5 +37,5 @@ JSON = b'<decoder name="any"><prematch>^{</prematch><plugin_decoder>JSON_Decoder
 )
 def test_a_rule_is_idle_only_if_all_its_paths_are_blocked(rules: str, expected: list[object]) -> None:
     program = compile_program(with_files(RULESET, {LOCAL: rule_file(rules), "etc/decoders/json.xml": JSON}))
-    found = idle_rules(rule_positions(program), matched={11}, decoders={"door"})
+    found = find_idle_rules(rule_positions(program), matched={11}, decoders={"door"})
     assert [(each.reason, each.cause, each.field, each.rules) for each in found] == expected

@@ -107,7 +107,7 @@ def test_a_hunt_finds_events_without_an_alert_or_a_decoder(tmp_path: Path, capsy
     assert "10.0.0.1 2 events ██·" in printed(status, capsys, 1)
 
 
-def test_silence_is_measured_against_each_habit_on_all_nodes(tmp_path: Path, capsys: Capture) -> None:
+def test_silence_is_measured_against_the_usual_activity_on_all_nodes(tmp_path: Path, capsys: Capture) -> None:
     first, office_hours = range(40), [hour for hour in range(72) if 2 <= hour % 24 < 10]
     events = [
         *hourly(first, agent=1),

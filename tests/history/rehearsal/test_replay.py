@@ -13,10 +13,10 @@ from garrison.analysis.event import Arrival
 from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile, with_files
-from garrison.demo.sample import ssh_lines
+from garrison.demo.sample import generate_ssh_lines
 from garrison.history.rehearsal.changes import RuleChange, merge_changes
 from garrison.history.rehearsal.period import DAY_S
-from garrison.history.rehearsal.replay import RulesetReplay, change_notes
+from garrison.history.rehearsal.replay import RulesetReplay, find_change_warnings
 from garrison.ruleset import FOLDER
 from garrison.sigma.convert import convert
 from garrison.sigma.rule_ids import RuleNumbers
@@ -96,16 +96,18 @@ def test_windows_use_the_time_of_the_events(times: tuple[int, ...], alerts: int)
     assert sum(changes({LOCAL: rule_file(BURST_RULE)}, [event(at) for at in times])[101].after) == alerts
 
 
-def test_files_without_an_effect_are_noted() -> None:
-    assert "do not differ" in next(change_notes(RULESET, {DOOR: RULES}))
-    assert "cannot be removed" in next(change_notes(RULESET, {LOCAL: None}))
-    assert "<ruleset>" in next(change_notes(RULESET, {"etc/lists/a": b""}))
+def test_files_without_an_effect_get_a_warning() -> None:
+    assert "do not differ" in next(find_change_warnings(RULESET, {DOOR: RULES}))
+    assert "cannot be removed" in next(find_change_warnings(RULESET, {LOCAL: None}))
+    assert "<ruleset>" in next(find_change_warnings(RULESET, {"etc/lists/a": b""}))
 
 
 def test_shared_decoding_and_samples_change_no_verdict() -> None:
     present = load_folder(FOLDER)
     files = {LOCAL: rule_file(BURST_RULE.replace(">11<", ">200104<"))}
-    events = [Arrival("1", b"/log", line.encode(), BEGIN + at) for at, line in enumerate(ssh_lines())]
+    events = [
+        Arrival("1", b"/log", line.encode(), BEGIN + at) for at, line in enumerate(generate_ssh_lines())
+    ]
 
     def alone(source: Source) -> Counter[int]:
         verdicts = map(Analyzer(compile_program(source, filters=False), host_name=b"m").analyze, events)

@@ -53,7 +53,7 @@ def lines(*levels: int) -> tuple[bytes, ...]:
     return tuple(b'{"rule":{"level":%d}}' % level for level in levels)
 
 
-def test_taps_are_open_while_any_node_has_a_listener() -> None:
+def test_nodes_stream_alerts_while_any_node_has_a_listener() -> None:
     async def work() -> None:
         async with lab("m1", "m2") as nodes:
             assert nodes.taps == {"m1": None, "m2": None}

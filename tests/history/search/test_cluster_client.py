@@ -10,7 +10,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.search.cluster_client import ClusterSearch, deletions_of
 from garrison.history.search.messages import AlertFilter
-from garrison.history.upkeep_store import tidy
+from garrison.history.upkeep_store import delete_obsolete_files
 from tests.history.search.test_export_client import OneHistory
 from tests.history.search.written import NOON
 from tests.history.written import seal_all, write_alerts
@@ -23,7 +23,9 @@ def test_deleted_records_and_a_condition_as_free_text_get_a_hint(tmp_path: Path)
     write_alerts(tmp_path, NOON)
     seal_all(tmp_path)
     for _ in range(2):
-        tidy(tmp_path, HistoryConfig(alerts=RetentionConfig(max_age_s=DAY_S)), int(NOON * 1000))
+        delete_obsolete_files(
+            tmp_path, HistoryConfig(alerts=RetentionConfig(max_age_s=DAY_S)), int(NOON * 1000)
+        )
     until = SegmentFolder(tmp_path, "alerts").deleted_until_ms() // 1000
     deletions = deletions_of([NodeInfo(name="m1", address="", alerts_deleted_until=until)])
     search = ClusterSearch(OneHistory(tmp_path), ["m1"], {}, deletions=deletions)

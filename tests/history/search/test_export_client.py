@@ -13,7 +13,7 @@ import pytest
 
 from garrison.core.errors import Refused
 from garrison.history.search.cluster_client import ClusterSearch
-from garrison.history.search.export_client import export
+from garrison.history.search.export_client import export_matches
 from garrison.history.search.messages import (
     ExportChunk,
     ExportRecords,
@@ -51,7 +51,9 @@ def test_each_format_has_every_readable_record_once(tmp_path: Path) -> None:
             return b"".join(
                 [
                     each
-                    async for each in export(search, wanted(readable=("000",)), form, is_partial=is_partial)
+                    async for each in export_matches(
+                        search, wanted(readable=("000",)), form, is_partial=is_partial
+                    )
                 ]
             )
 

@@ -81,12 +81,12 @@ def test_a_restarted_node_counts_from_zero() -> None:
 
 
 @given(st.binary(max_size=60))
-def test_other_bytes_are_refused(data: bytes) -> None:
+def test_malformed_live_messages_are_refused(data: bytes) -> None:
     for decode in (decode_batch, decode_interest):
         with pytest.raises(PeerError):
             decode(data)
 
 
-def test_messages_there_and_back() -> None:
+def test_live_messages_round_trip() -> None:
     assert decode_interest(encode_live(ListenRequest("m1", None))) == ListenRequest("m1", None)
     assert decode_batch(encode_live(AlertBatch(1, 2, (b"\xff",)))) == AlertBatch(1, 2, (b"\xff",))

@@ -10,14 +10,14 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from garrison.history.columns import computed, parsed
+from garrison.history.columns import build_parse_sql, computed_columns_sql
 from garrison.history.database import HistoryDatabase
-from garrison.history.search.lines import alert_of
+from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.live import LiveAlert
-from garrison.history.search.match import matcher
+from garrison.history.search.match import build_alert_matcher
 from garrison.history.search.messages import AlertFilter, CountAlerts
-from garrison.history.search.statement import count_statement, export_statement, needed_texts
-from garrison.history.text import words_of
+from garrison.history.search.statement import count_statement, export_statement, required_substrings
+from garrison.history.text import extract_words
 from garrison.query.checks import parse_record_query
 from garrison.query.syntax import AndCondition, Clause, Condition, NotCondition, OrCondition
 from tests.history.search.written import FOUR, lines_of, wanted
@@ -167,27 +167,33 @@ def found_by_engine(engine: HistoryDatabase, lines: list[bytes], filter: AlertFi
     engine.clear()
     engine.add(b"\n".join(lines))
     text, values = export_statement(filter)
-    records = f"SELECT *, {computed('alerts')} FROM ({parsed('alerts', engine.lines_path)})"
+    records = (
+        f"SELECT *, {computed_columns_sql('alerts')} FROM ({build_parse_sql('alerts', engine.lines_path)})"
+    )
     found = [
         line.encode()
         for (line,) in engine.duck.execute(f"WITH records AS ({records}) {text}", values).fetchall()
     ]
-    for line, needed in product(found, needed_texts(filter)):
-        assert needed in line.lower() and all(word in b" ".join(words_of(line)) for word in words_of(needed))
+    for line, needed in product(found, required_substrings(filter)):
+        assert needed in line.lower() and all(
+            word in b" ".join(extract_words(line)) for word in extract_words(needed)
+        )
     return {json.loads(line)["id"] for line in found}
 
 
 def found_by_test(lines: list[bytes], filter: AlertFilter) -> set[str]:
     """Return the ids of the alerts that the live stream's filter accepts."""
-    test = matcher(filter)
+    test = build_alert_matcher(filter)
     alerts = [LiveAlert("m1", 0, line) for line in lines]
     return {each.alert["id"] for each in alerts if test(each.alert, each.lowered)}
 
 
 @pytest.mark.parametrize(("wish", "expected"), WISHES, ids=str)
-def test_filters(engine: HistoryDatabase, wish: dict[str, Any], expected: list[int]) -> None:
+def test_each_filter_selects_the_same_alerts_in_search_and_stream(
+    engine: HistoryDatabase, wish: dict[str, Any], expected: list[int]
+) -> None:
     lines = lines_of(FOUR).splitlines()
-    ids = {alert_of(line)["id"] for place, line in enumerate(lines) if place in expected}  # type: ignore[index]
+    ids = {parse_alert_line(line)["id"] for place, line in enumerate(lines) if place in expected}  # type: ignore[index]
     assert found_by_test(lines, wanted(**wish)) == ids
     assert found_by_engine(engine, lines, wanted(**wish)) == ids
 
@@ -246,7 +252,7 @@ RECORDS = [
     ],
     ids=str,
 )
-def test_search_and_stream_find_these_records(
+def test_search_and_stream_find_the_expected_records(
     engine: HistoryDatabase, wish: dict[str, Any], expected: str
 ) -> None:
     filter = wanted(where=parse_record_query(wish["q"])) if "q" in wish else wanted(**wish)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.history.search.merge import bands_of, has_exact_tops, merged_page, top_agents, top_rules
+from garrison.history.search.merge import has_exact_tops, merge_page, sum_level_counts, top_agents, top_rules
 from garrison.history.search.messages import MAX_ROWS, AgentCount, CountedAlerts, FoundAlerts, Hit, RuleCount
 
 HITS = st.lists(st.tuples(st.integers(0, 5), st.integers(0, 3)), max_size=12, unique=True)
@@ -18,13 +18,11 @@ def found(times: list[tuple[int, int]], want: int) -> FoundAlerts:
 
 
 @given(st.lists(HITS, min_size=1, max_size=3), st.integers(1, 5))
-def test_pages_follow_each_other_without_gap_or_double(
-    nodes: list[list[tuple[int, int]]], limit: int
-) -> None:
+def test_merged_pages_have_no_gaps_or_duplicates(nodes: list[list[tuple[int, int]]], limit: int) -> None:
     rows = []
     for offset in range(0, 40, limit):
         answers = {f"m{place}": found(times, offset + limit) for place, times in enumerate(nodes)}
-        rows += [(row.hit.order, row.node) for row in merged_page(answers, offset, limit)]
+        rows += [(row.hit.order, row.node) for row in merge_page(answers, offset, limit)]
     assert len(set(rows)) == len(rows) == sum(map(len, nodes))
     assert [order for order, _ in rows] == sorted((order for order, _ in rows), reverse=True)
 
@@ -38,7 +36,7 @@ def test_counts_are_added_up() -> None:
         )  # fmt: skip
 
     both = [counted(("1", 5), ("2", 4)), counted(("2", 3), ("3", 5), low=(1, 1, 9))]
-    assert bands_of(both, 2).low == [2, 3]
+    assert sum_level_counts(both, 2).low == [2, 3]
     assert [(rule.id, rule.count) for rule in top_rules(both, 2)] == [("2", 7), ("1", 5)]
     assert [(agent.id, agent.count) for agent in top_agents(both, 9)] == [("2", 7), ("1", 5), ("3", 5)]
 

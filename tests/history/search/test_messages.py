@@ -35,7 +35,7 @@ def nested(depth: int) -> Condition:
     return found
 
 
-def test_round_trip() -> None:
+def test_requests_and_replies_round_trip() -> None:
     agents = tuple(f"{number:03d}" for number in range(100_000))
     request = FindAlerts(filter=wanted(where=nested(MAX_DEPTH), readable=agents), want=3, within_s=1)
     data = encode_request(request)

@@ -11,7 +11,7 @@ from garrison.core.clock import SystemClock
 from garrison.core.rpc import decode, encode
 from garrison.core.tasks import Stop
 from garrison.history.search.cluster_client import ClusterSearch
-from garrison.history.search.export_client import export
+from garrison.history.search.export_client import export_matches
 from garrison.history.search.rpc_server import AlertSearch, SearchedNodes, SearchHistory
 from tests.history.search.written import NOON, wanted
 from tests.history.written import write_alerts
@@ -45,7 +45,7 @@ def test_export_of_another_node_equals_its_own_export(
                 b"".join(
                     [
                         part
-                        async for part in export(
+                        async for part in export_matches(
                             ClusterSearch(port, ["b"], {}), wanted(), "jsonl", is_partial=False
                         )
                     ]

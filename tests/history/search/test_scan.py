@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from garrison.history.search import gather
-from garrison.history.search.lines import alert_of
+from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.messages import CountAlerts, CountValues, FindAlerts
 from garrison.history.search.scan import search
 from garrison.history.search.statement import search_statement
@@ -53,20 +53,22 @@ def found(logs: Path, within_s: float = 60, **more: Any) -> Any:
         ({"where": Clause(field="data.f9999", op="=", value="V")}, 2),
     ],
 )
-def test_filters(logs: Path, kind: Kind, more: dict[str, Any], second: int) -> None:
+def test_each_filter_finds_the_expected_records_sealed_or_not(
+    logs: Path, kind: Kind, more: dict[str, Any], second: int
+) -> None:
     reply = found(logs, kind=kind, **more)
     assert [hit.at_ms / 1000 - NOON for hit in reply.hits] == [second + 10, second]
     assert (reply.matched, reply.damaged, reply.faults) == (2, 0, ())
 
 
 def test_an_event_has_the_form_of_an_alert_and_is_found_by_an_address_in_its_text(logs: Path) -> None:
-    one, other = (alert_of(found(logs, kind=kind, agent="1").hits[-1].line) or {} for kind in KINDS)
+    one, other = (parse_alert_line(found(logs, kind=kind, agent="1").hits[-1].line) or {} for kind in KINDS)
     assert all(one[name] == other[name] for name in ("timestamp", "full_log", "data", "location", "decoder"))
     assert [hit.at_ms / 1000 - NOON for hit in found(logs, kind="events", address="10.0.0.1").hits] == [12, 2]
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_counts(logs: Path, kind: Kind) -> None:
+def test_records_are_counted_by_group_level_and_agent(logs: Path, kind: Kind) -> None:
     reply: Any = search(logs, CountValues(filter=wanted(kind=kind), by=("rule.groups", "data.a.b")))
     counts = {each.values: (each.count, each.last_ms - each.first_ms) for each in reply.groups}
     assert len(counts) == 4 and (counts["sshd", "7"], counts["syslog", ""]) == ((2, 10_000), (4, 11_000))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.history.search.lines import alert_of
+from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.messages import FoundAlerts
 from tests.history.search.written import FOUR, NOON, alert, file_of, find, lines_of, tally, wanted
 
@@ -26,7 +26,7 @@ HOSTILE = [
 
 
 def logs_of(found: FoundAlerts) -> list[str]:
-    return [(alert_of(hit.line or b"") or {}).get("full_log", "") for hit in found.hits]
+    return [(parse_alert_line(hit.line or b"") or {}).get("full_log", "") for hit in found.hits]
 
 
 def test_alerts_come_newest_first_and_as_they_were_written(tmp_path: Path) -> None:
@@ -49,7 +49,7 @@ def test_hostile_logs_come_back_as_they_were(tmp_path: Path) -> None:
             assert logs_of(find(tmp_path, wanted(text=log.decode().upper()))) == [log.decode()]
 
 
-def test_half_a_last_line_is_not_there_yet_and_a_damaged_one_is_counted(tmp_path: Path) -> None:
+def test_an_incomplete_last_line_is_skipped_and_a_damaged_one_is_counted(tmp_path: Path) -> None:
     whole = lines_of([alert(NOON), alert(NOON + 1)])
     damaged = b'{"timestamp":"2026-11-25T12:00:0\n' + b"nonsense\n" + b'["an array"]\n' + b"\x00\x00\n"
     file_of(tmp_path, "2026-11-25").write_bytes(damaged + whole + whole[:40])
@@ -93,7 +93,7 @@ def four(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return logs
 
 
-def test_counts_by_time_rule_and_agent(four: Path) -> None:
+def test_alerts_are_counted_by_time_rule_and_agent(four: Path) -> None:
     counted = tally(four, wanted(NOON, NOON + 4), step_s=2, buckets=2)
     assert (counted.low, counted.medium, counted.high) == ((2, 0), (0, 1), (0, 1))
     assert {(rule.id, rule.level, rule.count) for rule in counted.rules} == {
@@ -123,7 +123,7 @@ def test_omitted_lines_can_be_requested(tmp_path: Path) -> None:
     assert all(hit.line for hit in again.hits[:9])
 
 
-def test_a_line_that_is_too_long_to_travel_is_cut(tmp_path: Path) -> None:
+def test_an_oversized_line_is_truncated_in_the_reply(tmp_path: Path) -> None:
     file_of(tmp_path, "2026-11-25").write_bytes(lines_of([alert(NOON, log=b"\x01" * 60_000)]))
     (hit,) = find(tmp_path).hits
     shown = json.loads(hit.line or b"")

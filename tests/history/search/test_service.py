@@ -46,14 +46,14 @@ def searching() -> list[str]:
         "RESET lock_configuration",
     ],
 )
-def test_the_engine_is_locked(tmp_path: Path, words: str) -> None:
+def test_the_search_database_refuses_file_access_and_setting_changes(tmp_path: Path, words: str) -> None:
     engine = HistoryDatabase(tmp_path).duck
     with pytest.raises((duckdb.PermissionException, duckdb.InvalidInputException)):
         engine.execute(words.format(here=tmp_path))
     assert not list(tmp_path.iterdir())
 
 
-def test_a_search_without_time_has_looked_at_the_newest(tmp_path: Path) -> None:
+def test_a_search_that_times_out_has_covered_the_newest_alerts(tmp_path: Path) -> None:
     """The newest block is always read; the one before it is not."""
     alerts = (alert(NOON + second, log=b"x" * 60_000) for second in range(150))
     file_of(tmp_path, "2026-11-25").write_bytes(lines_of(alerts))
@@ -89,12 +89,12 @@ def test_a_search_that_dies_is_an_error(tmp_path: Path, monkeypatch: pytest.Monk
         find(tmp_path)
 
 
-def test_other_bytes_are_refused(tmp_path: Path) -> None:
+def test_a_malformed_request_is_refused(tmp_path: Path) -> None:
     with pytest.raises(Refused):
         asyncio.run(service.SearchService(tmp_path).answer(b"SELECT 1"))
 
 
-def test_a_hundred_thousand_readable_agents(tmp_path: Path) -> None:
+def test_a_filter_with_100000_readable_agents_is_accepted(tmp_path: Path) -> None:
     file_of(tmp_path, "2026-11-25").write_bytes(lines_of([alert(NOON)]))
     many = tuple(f"{number:08}" for number in range(100_000))
     assert find(tmp_path, wanted(readable=many)).matched == 0

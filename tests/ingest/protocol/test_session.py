@@ -56,10 +56,10 @@ class Wire:
 
     def __call__(self, message: bytes, local: int | None = None) -> bytes:
         self.local = local if local is not None else self.local + 1
-        key = agent_message.derive(self.agent.entry)
+        key = agent_message.derive_channel_key(self.agent.entry)
         prefix = self.agent.id if self.prefix else None
         return encode_frame(
-            agent_message.seal(message, key, self.method, Counters(0, self.local), 1, prefix=prefix)
+            agent_message.seal_envelope(message, key, self.method, Counters(0, self.local), 1, prefix=prefix)
         )
 
 
@@ -146,7 +146,9 @@ REFUSALS = [
 @pytest.mark.parametrize(
     ("envelope", "agent", "text"), [row[1:] for row in REFUSALS], ids=[row[0] for row in REFUSALS]
 )
-def test_refusals_say_what_operators_know_and_close(envelope: bytes, agent: Agent | None, text: str) -> None:
+def test_a_refusal_logs_the_stock_message_and_closes_the_connection(
+    envelope: bytes, agent: Agent | None, text: str
+) -> None:
     session = ChannelSession(RULES, "10.0.0.9")
     effects = session.receive(encode_frame(envelope), 0, 0)
     if effects and isinstance(effects[0], FindAgent):
@@ -168,7 +170,7 @@ def test_an_address_outside_the_entry_is_refused_with_the_name() -> None:
     )
 
 
-def test_a_frame_that_is_too_big_ends_the_connection_as_soon_as_its_header_is_there() -> None:
+def test_an_oversized_frame_closes_the_connection_at_its_header() -> None:
     session = ChannelSession(RULES, "10.0.0.9")
     effects = session.receive((65537).to_bytes(4, "little"), 0, 0)
     assert texts(effects) == ["Too big message size from socket [0]."] and effects[-1] == Close()
@@ -207,7 +209,7 @@ def test_a_key_in_use_is_refused_by_the_node_and_by_the_cluster() -> None:
         )
 
 
-def test_counters_are_checked_when_asked_for() -> None:
+def test_counters_are_checked_when_verification_is_enabled() -> None:
     session, wire = live(Rules(our_version="v4.14.7", verify_counters=True))
     session.receive(wire(b"1:a:x", 7), 0, 0)
     effects = session.receive(wire(b"1:a:x", 7), 0, 0)
@@ -220,7 +222,7 @@ def test_counters_are_checked_when_asked_for() -> None:
     assert [type(e) for e in session.receive(wire(b"1:a:x", 1) + wire(b"1:a:x", 1), 0, 0)] == [Deliver]
 
 
-def test_control_messages_of_the_vectors() -> None:
+def test_each_control_message_vector_gives_its_expected_effects() -> None:
     for case in vectors("agent-channel/manager-control.json")["cases"]:
         rules = Rules(our_version="v4.14.7", allow_higher_versions=case.get("allow_higher_versions", False))
         session, wire = live(rules)
@@ -255,7 +257,7 @@ def test_messages_that_are_no_events_are_dropped_and_the_connection_stays() -> N
     assert not session.closed
 
 
-def test_what_waits_for_an_answer_is_bounded() -> None:
+def test_data_buffered_before_admission_is_bounded() -> None:
     session, wire = ChannelSession(RULES, "10.0.0.9"), Wire()
     session.receive(wire(STARTUP), 0, 0)
     effects: list[Any] = []
@@ -274,7 +276,7 @@ def test_hostile_control_text_is_escaped() -> None:
 
 
 @given(st.lists(st.binary(max_size=300), max_size=8), st.booleans())
-def test_any_bytes_in_any_split_only_ever_end_the_connection(parts: list[bytes], framed: bool) -> None:
+def test_arbitrary_bytes_at_worst_close_the_connection(parts: list[bytes], framed: bool) -> None:
     session = ChannelSession(RULES, "10.0.0.9")
     for part in parts:
         effects = session.receive(encode_frame(part) if framed else part, 0, 0)
@@ -298,7 +300,7 @@ class Holder:
         self.last_valid_at, self.is_udp = last_valid_at, is_udp
 
 
-def test_a_newcomer_takes_over_only_after_silence() -> None:
+def test_a_new_connection_takes_over_only_after_the_old_one_is_silent() -> None:
     connection_table: ConnectionTable[Holder] = ConnectionTable(60)
     old, new = Holder(100), Holder(130)
     assert connection_table.enter("001", old, 100) == (True, None)
@@ -310,7 +312,7 @@ def test_a_newcomer_takes_over_only_after_silence() -> None:
     assert never.enter("001", new, 1e9) == (False, None)
 
 
-def test_a_long_read_is_worked_off_in_steps_and_in_order() -> None:
+def test_a_long_read_is_processed_in_steps_and_in_order() -> None:
     session, wire = live()
     lines = [f"line {number}".encode() for number in range(MAX_STEP_MESSAGES * 2 + 7)]
     effects = session.receive(b"".join(wire(b"1:a:" + line) for line in lines), 0, 0)
@@ -333,7 +335,7 @@ def test_a_closed_session_is_not_charged_for_its_last_step_again() -> None:
     assert (session.step_messages, session.step_bytes) == (0, 0)
 
 
-def test_messages_that_inflate_end_a_step_early() -> None:
+def test_highly_compressed_messages_end_a_step_early() -> None:
     session, wire = live()
     big = b"1:a:" + b"x" * 65_000
     effects = session.receive(b"".join(wire(big) for _ in range(20)), 0, 0)
@@ -347,13 +349,15 @@ def test_messages_that_inflate_end_a_step_early() -> None:
 def test_padding_counts_as_work() -> None:
     session, _ = live()
     plain = zlib.compress(agent_message.encode_block(b"1:a:x", Counters(0, 2), 1)).rjust(63_999, b"!")
-    frame = encode_frame(b"!001!#AES:" + agent_message.derive(WEB.entry).encrypt_aes(plain + b"\x01"))
+    frame = encode_frame(
+        b"!001!#AES:" + agent_message.derive_channel_key(WEB.entry).encrypt_aes(plain + b"\x01")
+    )
     assert session.receive(frame * 6, 0, 0)[-1] == MoreWaiting()
     session.process_backlog(0, 0)
     assert (session.step_messages, session.step_bytes) == (1, 64_005)
 
 
-def test_what_came_before_a_lying_header_still_counts() -> None:
+def test_frames_before_an_invalid_header_are_still_processed() -> None:
     session, wire = live()
     lines = [wire(b"1:a:x") for _ in range(MAX_STEP_MESSAGES + 1)]
     first = session.receive(b"".join(lines) + b"\xff" * 4, 0, 0)
@@ -364,7 +368,7 @@ def test_what_came_before_a_lying_header_still_counts() -> None:
     assert texts(last) == ["Too big message size from socket [0]."] and last[-1] == Close()
 
 
-def test_a_keepalive_in_place_of_a_hello_is_asked_about_first() -> None:
+def test_a_keepalive_without_a_hello_needs_admission_first() -> None:
     session, wire = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9"), Wire()
     session.take([wire(KEEPALIVE)[4:]], 0, 0)
     session.known(WEB, 0, 0)
@@ -374,7 +378,7 @@ def test_a_keepalive_in_place_of_a_hello_is_asked_about_first() -> None:
     assert [type(effect) for effect in session.take([wire(KEEPALIVE)[4:]], 0, 0)] == [KeepaliveReceived]
 
 
-def test_over_udp_a_refusal_lets_go_and_the_next_message_asks_again() -> None:
+def test_a_refused_udp_agent_is_released_and_its_next_message_retries() -> None:
     session, wire = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9"), Wire()
     session.take([wire(STARTUP)[4:]], 0, 0)
     session.known(WEB, 0, 0)
@@ -384,7 +388,7 @@ def test_over_udp_a_refusal_lets_go_and_the_next_message_asks_again() -> None:
     assert not session.closed and session.take([wire(STARTUP)[4:]], 0, 0) == [Bind(WEB)]
 
 
-def test_over_udp_an_agent_that_ended_holds_nothing() -> None:
+def test_a_udp_agent_is_unbound_after_its_shutdown_message() -> None:
     session, wire = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9"), Wire()
     session.take([wire(STARTUP)[4:]], 0, 0)
     session.known(WEB, 0, 0)
@@ -394,7 +398,7 @@ def test_over_udp_an_agent_that_ended_holds_nothing() -> None:
     assert not session.is_bound
 
 
-def test_counters_of_an_earlier_connection_count_where_they_are_checked() -> None:
+def test_counters_of_an_earlier_connection_apply_when_verification_is_on() -> None:
     rules = Rules(our_version="v4.14.7", verify_counters=True)
     session, wire = ChannelSession(rules, "10.0.0.9"), Wire()
     replayed = wire(STARTUP, 5)
@@ -441,7 +445,7 @@ def test_any_message_behind_the_right_key_raises_nothing(messages: list[bytes]) 
     assert not session.closed
 
 
-def test_datagrams_make_way_at_once() -> None:
+def test_a_udp_session_is_replaced_at_once_but_cannot_replace_tcp() -> None:
     connection_table: ConnectionTable[Holder] = ConnectionTable(60)
     old, new, tcp = Holder(100, is_udp=True), Holder(101, is_udp=True), Holder(102)
     assert connection_table.enter("001", old, 100) == (True, None)

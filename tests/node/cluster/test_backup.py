@@ -17,7 +17,7 @@ from garrison.cli.backup.archive_store import HISTORY, KEYS, LIST, USERS, read_a
 from garrison.cli.backup.hosts_store import save_hosts
 from garrison.cli.main import main
 from garrison.core.errors import StoreError
-from garrison.enrollment.password_store import make_password
+from garrison.enrollment.password_store import generate_password
 from garrison.hosts.tables import PACKAGES
 from garrison.registry.model import Agent
 from tests.hosts.lab import HostLab
@@ -31,7 +31,7 @@ def agents(nodes: Cluster) -> dict[str, list[str]]:
     return {row["id"]: row["groups"] for row in nodes.ask("m1", "group_members")}
 
 
-def test_a_cluster_comes_up_anew_from_its_backup(tmp_path: Path) -> None:
+def test_a_cluster_is_restored_from_its_backup(tmp_path: Path) -> None:
     file = tmp_path / "all.tar.gz"
     with cluster(tmp_path / "one", start=False) as nodes:
         with HostLab(nodes["m1"].home) as lab:
@@ -57,7 +57,7 @@ def test_a_cluster_comes_up_anew_from_its_backup(tmp_path: Path) -> None:
         again = nodes.garrison("m1", "backup", str(file))
         assert again.returncode == 1 and "--force" in again.stderr
     with cluster(tmp_path / "two") as nodes:
-        (nodes["m1"].home / "etc/authd.pass").write_text(f"{make_password()}\n")
+        (nodes["m1"].home / "etc/authd.pass").write_text(f"{generate_password()}\n")
         tried = nodes.garrison("m1", "restore", str(file), "--dry-run")
         assert tried.returncode == 0 and agents(nodes) == {}, tried.stderr
         done = nodes.garrison("m1", "restore", str(file))
@@ -140,7 +140,7 @@ def packed(path: Path, members: dict[str, bytes], kind: bytes = tarfile.REGTYPE,
     return path
 
 
-def test_files_that_are_no_backups_are_refused_whole(
+def test_an_invalid_backup_file_is_refused_completely(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     good = tmp_path / "good.tar.gz"

@@ -11,7 +11,7 @@ from tests.support.cluster import KEY, cluster
 
 
 @pytest.mark.long
-def test_an_edited_node_is_told_with_its_line(tmp_path: Path) -> None:
+def test_an_edited_setting_is_reported_with_its_node_and_line(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")
         nodes.wait(

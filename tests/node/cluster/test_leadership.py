@@ -112,7 +112,7 @@ def test_a_lost_master_is_replaced_and_comes_back_as_a_worker(nodes: Cluster) ->
     nodes.wait(lambda: expected & set(terms(nodes, found)[:4]), what="the journal of terms")
 
 
-def test_a_frozen_master_acts_no_more_when_it_thaws(nodes: Cluster) -> None:
+def test_a_frozen_master_does_not_act_as_master_after_it_resumes(nodes: Cluster) -> None:
     frozen = nodes.wait(nodes.master, what="one master")
     others = [name for name in nodes.nodes if name != frozen]
     engine = engine_pid(nodes, frozen)

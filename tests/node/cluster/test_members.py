@@ -17,7 +17,7 @@ from tests.support.wait import until
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_members_join_leave_and_are_replaced_under_the_agents_feet(tmp_path: Path) -> None:
+def test_members_join_leave_and_are_replaced_without_losing_lines(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3, workers=1) as nodes:
         nodes.wait(nodes.master, what="one master")
         agents = enroll(nodes, 6)

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from garrison.cluster.recovery.plan import restored_version
+from garrison.cluster.recovery.plan import build_restored_version
 from garrison.cluster.rpc.configuration import CheckConfig
 from garrison.cluster.settings import commands as config_commands
 from garrison.cluster.settings import service as pushed_serve
@@ -133,7 +133,7 @@ def looks_often(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(config_commands, "CHECK_EVERY_S", 0.02)
 
 
-def test_a_push_from_any_node_is_in_use_everywhere_and_repeats_as_nothing(tmp_path: Path) -> None:
+def test_a_push_from_any_node_applies_everywhere_and_is_idempotent(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         assert await world["n2"].push(SEVEN, message="why") == {
             "version": 1, "changed": True, "needs_restart": {},
@@ -159,7 +159,7 @@ def test_a_lost_answer_makes_no_second_version(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_rollback_given_again_does_not_go_further(tmp_path: Path) -> None:
+def test_a_repeated_rollback_changes_nothing(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         for text in (SEVEN, NINE):
             await world["n1"].push(text)
@@ -175,7 +175,7 @@ def test_rollback_given_again_does_not_go_further(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_single_nodes_have_their_own_over_that_of_all(tmp_path: Path) -> None:
+def test_a_text_for_one_node_overrides_the_text_for_all(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         await world["n1"].push(NINE, nodes=["n3"])
@@ -191,7 +191,7 @@ def test_single_nodes_have_their_own_over_that_of_all(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_a_node_that_cannot_take_it_keeps_all_from_it(tmp_path: Path) -> None:
+def test_one_node_that_rejects_a_push_blocks_it_for_all(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         world["n2"].home.conf.write_text(BROKEN)
         with pytest.raises(Refused, match=r"Nothing was changed:\nn2: .*log_alert_level"):
@@ -201,7 +201,7 @@ def test_a_node_that_cannot_take_it_keeps_all_from_it(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_a_node_that_fails_when_it_takes_it_sends_all_back(tmp_path: Path) -> None:
+def test_a_node_that_fails_to_apply_a_version_rolls_all_nodes_back(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         world["n3"].fault = "the ruleset is broken"
@@ -217,7 +217,7 @@ def test_a_node_that_fails_when_it_takes_it_sends_all_back(tmp_path: Path) -> No
     live(tmp_path, story)
 
 
-def test_a_node_that_was_away_keeps_the_last_good_and_says_so(tmp_path: Path) -> None:
+def test_a_node_that_was_offline_keeps_the_last_valid_version_and_reports_it(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         world.hub.cut("n3")
@@ -240,7 +240,7 @@ def test_a_node_that_was_away_keeps_the_last_good_and_says_so(tmp_path: Path) ->
     live(tmp_path, story)
 
 
-def test_edits_are_put_back_and_a_start_without_the_engine_uses_the_disk(tmp_path: Path) -> None:
+def test_local_edits_are_reverted_and_a_start_without_nats_uses_the_disk(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         node = world["n2"]
@@ -252,9 +252,7 @@ def test_edits_are_put_back_and_a_start_without_the_engine_uses_the_disk(tmp_pat
     live(tmp_path, story)
 
 
-def test_edits_are_put_back_as_often_as_they_are_made(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_repeated_local_edits_are_reverted_each_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pushed_serve, "RETRY_EVERY_S", 0.01)
 
     async def story(world: World) -> None:
@@ -285,7 +283,7 @@ def test_only_the_master_writes(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_of_two_masters_one_writes(tmp_path: Path) -> None:
+def test_only_one_of_two_masters_writes_a_version(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         bucket = await world.hub.link("n1").bucket(BUCKET)
         taken = world["n1"].commands._check_everywhere
@@ -306,7 +304,7 @@ HOSTILE = [b"", b"[]", b"7", b"[" * 5000, b'{"faults": 3}', b'{"faults": [3], "n
 
 
 @pytest.mark.parametrize("answer", HOSTILE)
-def test_a_node_that_answers_nonsense_keeps_all_from_it(tmp_path: Path, answer: bytes) -> None:
+def test_an_invalid_response_of_one_node_blocks_the_push(tmp_path: Path, answer: bytes) -> None:
     async def story(world: World) -> None:
         async def lies(data: bytes) -> bytes:
             return answer
@@ -322,7 +320,7 @@ def test_a_node_that_answers_nonsense_keeps_all_from_it(tmp_path: Path, answer: 
 @pytest.mark.parametrize(
     "answer", [*HOSTILE[:4], b'{"number": "1"}', b'{"number": 1, "refused": []}', b'{"number": 0}']
 )
-def test_a_node_that_lies_about_its_version_sends_all_back(
+def test_a_node_that_reports_a_wrong_version_rolls_all_nodes_back(
     tmp_path: Path, answer: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(config_commands, "TAKEN_WITHIN_S", 0.6)  # the nodes are asked until this time ends
@@ -346,7 +344,7 @@ def test_a_node_that_lies_about_its_version_sends_all_back(
         {"text": SEVEN, "dry_run": 1}, {"text": "x" * 70_000}, {"back_to": "1"}, {"back_to": 9}, {"text": " "}, {},
     ],
 )  # fmt: skip
-def test_questions_of_other_nodes_are_typed(tmp_path: Path, question: dict[str, Any]) -> None:
+def test_malformed_requests_of_other_nodes_are_refused(tmp_path: Path, question: dict[str, Any]) -> None:
     async def story(world: World) -> None:
         with pytest.raises(Refused):
             await world.hub.link("n2").call("n1", "config_push", json.dumps(question).encode(), 5.0)
@@ -355,7 +353,7 @@ def test_questions_of_other_nodes_are_typed(tmp_path: Path, question: dict[str, 
     live(tmp_path, story)
 
 
-def test_entries_of_another_shape_are_passed_over(tmp_path: Path) -> None:
+def test_malformed_version_entries_are_skipped(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         bucket = await world.hub.link("n1").bucket(BUCKET)
         await bucket.put("000007", b"{}")
@@ -377,7 +375,7 @@ def test_without_the_engine_nothing_is_pushed(tmp_path: Path) -> None:
     live(tmp_path, story)
 
 
-def test_an_engine_that_lost_the_versions_takes_none_from_the_nodes(tmp_path: Path) -> None:
+def test_nodes_keep_their_versions_when_nats_has_lost_them(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
         await world["n1"].push(NINE, nodes=["n2"])
@@ -387,7 +385,9 @@ def test_an_engine_that_lost_the_versions_takes_none_from_the_nodes(tmp_path: Pa
         assert not await world["n1"].pushed.settle()
         assert "garrison cluster recover" in world["n1"].pushed.state().refused
         assert world.levels() == [7, 9, 7]
-        version = restored_version([await node.pushed.copy() for node in world.nodes.values()], "ann", 0.0)
+        version = build_restored_version(
+            [await node.pushed.copy() for node in world.nodes.values()], "ann", 0.0
+        )
         bucket = await world.hub.link("n1").bucket(BUCKET)
         await bucket.create(f"{version.number:06d}", encode_version(version))
         await until(lambda: not any(node.pushed.is_lost() for node in world.nodes.values()))
@@ -397,10 +397,10 @@ def test_an_engine_that_lost_the_versions_takes_none_from_the_nodes(tmp_path: Pa
     live(tmp_path, story)
 
 
-def test_an_engine_with_an_older_version_takes_no_newer_one_from_the_nodes(tmp_path: Path) -> None:
+def test_nodes_keep_their_newer_version_when_nats_has_an_older_one(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         await world["n1"].push(SEVEN)
-        older = restored_version([await world["n1"].pushed.copy()], "ann", 0.0)
+        older = build_restored_version([await world["n1"].pushed.copy()], "ann", 0.0)
         await world["n1"].push(NINE)
         world.hub.lose_data()
         await (await world.hub.link("n1").bucket(BUCKET)).create("000001", encode_version(older))

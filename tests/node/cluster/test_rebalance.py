@@ -43,12 +43,14 @@ def lay_out_agent(home: Path, agent: Agent, nodes: Cluster, log: Path) -> None:
     answers = template.AgentAnswers(
         servers=servers, logs=(str(log),), max_retries=1, retry_interval_s=1, notify_time_s=1
     )
-    text = template.agent_conf(answers).replace("<enabled>yes</enabled>\n", "<enabled>no</enabled>\n", 1)
+    text = template.render_agent_conf(answers).replace(
+        "<enabled>yes</enabled>\n", "<enabled>no</enabled>\n", 1
+    )
     (home / "etc/ossec.conf").write_text(text)
 
 
 @pytest.mark.long
-def test_agents_are_brought_to_the_nodes_that_carry_less(tmp_path: Path) -> None:
+def test_agents_move_to_less_loaded_nodes_without_losing_lines(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3, start=False) as nodes:
         start_impatient(nodes)
         nodes.wait(nodes.master, what="one master")

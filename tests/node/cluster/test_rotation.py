@@ -16,9 +16,9 @@ from garrison.config.model import ClusterConfig
 from garrison.coordination.identity.certificates import (
     SERVER_NAME,
     IdentityFiles,
+    cross_sign_authority,
     derive_authorities,
     issue_leaf,
-    succession,
     write_identity,
 )
 from garrison.coordination.session import client_context
@@ -72,7 +72,7 @@ def test_three_members_change_their_key_while_they_run(tmp_path: Path) -> None:
         nodes.wait(lambda: len(nodes.ask("m1", "nodes", {"names": []})) == 4, what="the new key lets in")
 
 
-def test_identities_of_before_hold_until_the_end(tmp_path: Path) -> None:
+def test_identities_issued_before_a_rotation_work_until_it_ends(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         path = tmp_path / "w1.identity"
         assert nodes.garrison("m1", "cluster", "issue", "w1", "--out", str(path)).returncode == 0
@@ -104,7 +104,7 @@ def engine_of(nodes: Cluster, name: str) -> str:
     return str(nodes.ask(name, "status")["engine"])
 
 
-def test_a_change_that_was_cut_short_goes_on_where_it_was(tmp_path: Path) -> None:
+def test_an_interrupted_key_rotation_resumes(tmp_path: Path) -> None:
     entropy = SystemEntropy()
     home = Home(tmp_path)
     (tmp_path / "etc").mkdir()
@@ -155,7 +155,7 @@ def test_a_node_that_dies_while_it_writes_the_new_key_knows_both_afterwards(tmp_
 
 
 @pytest.mark.parametrize("held", [KEY, NEW])
-def test_until_the_end_a_node_is_believed_by_who_knows_either_key(tmp_path: Path, held: str) -> None:
+def test_during_a_rotation_a_node_is_trusted_by_holders_of_either_key(tmp_path: Path, held: str) -> None:
     """Workers with a former identity know only the former authority, and those with a new one only the new
     authority."""
     ring = ring_of(tmp_path / "member", KEY)
@@ -172,10 +172,10 @@ def test_until_the_end_a_node_is_believed_by_who_knows_either_key(tmp_path: Path
     assert shake_hands(ring.credentials.files, files) == (held == NEW)
 
 
-def test_the_former_key_proves_nothing_to_who_knows_the_new_one(tmp_path: Path) -> None:
+def test_the_old_key_is_refused_by_a_node_with_the_new_key(tmp_path: Path) -> None:
     """A thief of the former key may have kept everything that nodes ever showed."""
     former, present = derive_authorities(KEY, "wazuh"), derive_authorities(NEW, "wazuh")
-    shown = succession(present.nodes, former.nodes)
+    shown = cross_sign_authority(present.nodes, former.nodes)
     leaf = issue_leaf(former.nodes, "thief", "master", ["127.0.0.1"], SystemEntropy())
     leaf = replace(leaf, certificate_pem=leaf.certificate_pem + shown)
     thief = write_identity(tmp_path / "thief", former.nodes.pem() + present.nodes.pem(), b"", leaf)

@@ -64,7 +64,7 @@ ONE = [
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_every_command_with_two_of_three_and_with_one(tmp_path: Path) -> None:
+def test_commands_give_their_expected_result_with_two_or_one_of_three_nodes(tmp_path: Path) -> None:
     (tmp_path / "c.conf").write_text(
         "<ossec_config><alerts><log_alert_level>4</log_alert_level></alerts></ossec_config>\n"
     )

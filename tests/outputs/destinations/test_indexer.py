@@ -35,7 +35,7 @@ def items(*statuses: int) -> list[bytes]:
         ([http_answer(401, b'{"error":{"type":"t","reason":"not planted"}}')], 0, "(t: not *****)"),
     ],
 )
-def test_only_confirmed_documents_count(
+def test_only_confirmed_documents_count_as_delivered(
     tmp_path: Path, answers: list[list[bytes]], delivered: int, problem: str
 ) -> None:
     login, no_templates = "<username>a</username><password>planted</password>", http_answer(403)
@@ -52,7 +52,9 @@ def test_only_confirmed_documents_count(
 
 
 @pytest.mark.parametrize("schema", ["wazuh", "ecs", "ocsf"])
-def test_misfits_get_a_second_try_and_wait_if_it_is_delayed(tmp_path: Path, schema: str) -> None:
+def test_documents_with_mapping_errors_are_retried_and_wait_if_that_is_delayed(
+    tmp_path: Path, schema: str
+) -> None:
     answers = http_answer(403), items(400, 201, 400, 400, 201), items(201, 400, 429), http_answer(429)
     with HttpReceiver(*answers) as peer, OutputLab(tmp_path, indexer_section(peer.url), schema=schema) as lab:
         assert lab.deliver(*map(alert, range(5))).delivered == 2

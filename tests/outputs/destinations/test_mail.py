@@ -47,7 +47,7 @@ def test_alerts_are_grouped_and_wait_for_the_next_hour(tmp_path: Path, peer: Mai
     assert [each.get_content().count(BODY.replace("\n", "\r\n")) for each in (first, second)] == [1, 3]
 
 
-def test_an_alert_adds_no_header(tmp_path: Path, peer: MailServer) -> None:
+def test_an_alert_cannot_inject_a_mail_header(tmp_path: Path, peer: MailServer) -> None:
     block = "<email_alerts><email_to>b@x</email_to><format>sms</format><level>13</level></email_alerts>"
     titles = ("a\r\nBcc: c@x\0\u2028日本", "=?utf-8?q?a?=")
     with OutputLab(tmp_path, peer.section() + block) as lab:
@@ -76,7 +76,7 @@ def test_only_an_alert_that_is_too_large_is_refused(tmp_path: Path, peer: MailSe
         ("none", "", False, "unknown@x", "SMTP 550 No such user"),
     ],
 )
-def test_alerts_wait_for_a_right_configuration(
+def test_alerts_wait_for_a_correct_configuration(
     tmp_path: Path,
     peer: MailServer,
     security: str,

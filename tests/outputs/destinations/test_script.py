@@ -49,7 +49,9 @@ def test_no_value_of_the_plain_file_is_shell_text(tmp_path: Path) -> None:
         ("framework/python3", 0, "ended with status 127"),
     ],
 )
-def test_a_script_that_fails(tmp_path: Path, text: str, refused: int, problem: str) -> None:
+def test_a_failing_script_delivers_nothing_and_is_reported(
+    tmp_path: Path, text: str, refused: int, problem: str
+) -> None:
     with scripted(tmp_path, text) as lab:
         status = lab.deliver(alert(1))
     assert (status.delivered, status.refused) == (0, refused) and problem in status.problem
@@ -63,7 +65,7 @@ def test_a_script_that_hangs_is_killed_with_its_children(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize(("mode", "remedy"), [(0o640, "chmod +x"), (0o777, "chmod o-w")])
-def test_alerts_wait_for_a_script_with_wrong_rights(tmp_path: Path, mode: int, remedy: str) -> None:
+def test_alerts_wait_for_a_script_with_wrong_permissions(tmp_path: Path, mode: int, remedy: str) -> None:
     with scripted(tmp_path, "") as lab:
         (tmp_path / "integrations/custom-a").chmod(mode)
         assert remedy in lab.deliver(alert(1)).problem

@@ -9,7 +9,7 @@ import orjson
 import pytest
 
 from garrison.outputs.alert import decode_alert
-from garrison.outputs.destinations.syslog.formats import MAX_TEXT_BYTES, syslog_message
+from garrison.outputs.destinations.syslog.formats import MAX_TEXT_BYTES, format_syslog_message
 from tests.outputs.lab import Alert, OutputLab, alert
 from tests.outputs.peers import certificate, program, running, trusting, wait
 from tests.support.json_lines import read_rows
@@ -25,11 +25,11 @@ FORMATS = {
 def message(fields: Alert, name: str) -> bytes:
     found = decode_alert(orjson.dumps(fields), "", 0)
     assert found is not None
-    return syslog_message(found, name, "m1")
+    return format_syslog_message(found, name, "m1")
 
 
 @pytest.mark.parametrize("name", FORMATS)
-def test_formats(name: str) -> None:
+def test_each_format_gives_the_expected_text_and_long_ones_are_truncated(name: str) -> None:
     found = message(alert(1, level=12, title="a|b\nc", full_log='x="1"\nmore'), name)
     assert found.decode() == f"<132>Nov  5 11:51:24 {FORMATS[name]}"
     long = message(alert(1, full_log="日" * 30_000), name)
@@ -57,7 +57,7 @@ def rsyslog(folder: Path, port: int, own: Path | None = None) -> AbstractContext
 
 
 @pytest.mark.parametrize("protocol", ["udp", "tcp", "tls"])
-def test_rsyslog_gets_the_alerts_of_its_outages(tmp_path: Path, protocol: str) -> None:
+def test_rsyslog_receives_the_alerts_written_during_its_outages(tmp_path: Path, protocol: str) -> None:
     port, own = free_port(), certificate(tmp_path) if protocol == "tls" else None
     options = f"<port>{port}</port><protocol>{protocol}</protocol>{trusting(own, own) if own else ''}"
     alerts = [alert(number, full_log="two\nlines 日") for number in range(40)]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.outputs.destinations.webhook.client import signature
+from garrison.outputs.destinations.webhook.client import sign_webhook
 from tests.outputs.lab import OutputLab, alert
 from tests.outputs.peers import HttpReceiver, certificate, http_answer, trusting
 
@@ -18,8 +18,8 @@ def section(url: str, options: str = "") -> str:
     return f"<output><type>webhook</type><hook_url>{url}/planted-token</hook_url>{options}</output>"
 
 
-def test_the_signature_of_the_published_example() -> None:
-    found = signature(
+def test_the_signature_equals_that_of_the_published_example() -> None:
+    found = sign_webhook(
         "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw",
         "msg_p5jXN8AQM9LWM0D4loKWxJek",
         "1614265330",
@@ -35,7 +35,7 @@ def test_batches_are_signed_and_sent_over_tls(tmp_path: Path) -> None:
         lab.deliver(*map(alert, range(3)))
     assert [json.loads(body) for *_, body in peer.requests] == [[alert(0), alert(1)], [alert(2)]]
     _, headers, body = peer.requests[0]
-    assert headers["webhook-signature"] == signature(
+    assert headers["webhook-signature"] == sign_webhook(
         "s", headers["webhook-id"], headers["webhook-timestamp"], body
     )
     assert headers["Authorization"] == "Bearer t"
@@ -45,7 +45,9 @@ def test_batches_are_signed_and_sent_over_tls(tmp_path: Path) -> None:
     ("trusted", "problem"),
     [("other.pem", "not trusted: self"), ("server.pem", "mismatch"), ("no.pem", "cannot load no.pem")],
 )
-def test_another_certificate_gets_nothing(tmp_path: Path, trusted: str, problem: str) -> None:
+def test_a_server_with_an_untrusted_certificate_gets_no_request(
+    tmp_path: Path, trusted: str, problem: str
+) -> None:
     own, _ = certificate(tmp_path, address="10.0.0.1"), certificate(tmp_path, "other")
     with (
         HttpReceiver(tls=own) as peer,
@@ -63,7 +65,7 @@ def test_another_certificate_gets_nothing(tmp_path: Path, trusted: str, problem:
         ([b"planted-token\r\n\r\n"], "*****", 0),
     ],
 )
-def test_the_same_alert_comes_again(
+def test_a_failed_request_is_retried_with_the_same_alert(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, answer: list[bytes], problem: str, wait_s: int
 ) -> None:
     caplog.set_level(logging.DEBUG)

@@ -131,7 +131,9 @@ def test_a_composable_template_of_the_site_is_used(tmp_path: Path, peer: httpx2.
 @pytest.mark.parametrize(
     ("schema", "term"), [("ecs", {"source.ip": "203.0.113.0/24"}), ("ocsf", {"time": "2026-11-05"})]
 )
-def test_other_schemas(tmp_path: Path, peer: httpx2.Client, schema: str, term: dict[str, str]) -> None:
+def test_alerts_in_other_schemas_are_indexed_and_searchable(
+    tmp_path: Path, peer: httpx2.Client, schema: str, term: dict[str, str]
+) -> None:
     with lab_of(tmp_path, peer, f"<schema>{schema}</schema>") as lab:
         assert not lab.deliver(alert(1)).problem
         assert search(peer, f"garrison-{schema}-*", query={"term": term})["hits"]["total"]["value"] == 1

@@ -124,7 +124,9 @@ def test_the_guide_gives_the_agent_rights_on_the_firewall(machine: Machine) -> N
     machine.sh(f"grep -P 'CapAmb:\t0+83004' /proc/{main_pid(machine, 'garrison-agent')}/status")
 
 
-def test_upgrade_reboot_remove_and_purge(release: str, tmp_path: Path) -> None:
+def test_the_packages_survive_upgrade_and_reboot_and_purge_leaves_nothing(
+    release: str, tmp_path: Path
+) -> None:
     former = f"build/{FORMER_RELEASE}/debian{release}"
     run("git", "-C", ROOT, "archive", "--prefix=garrison/", "-o", tmp_path / "former.tar", FORMER_RELEASE)
     run(

@@ -9,7 +9,7 @@ from tests.packages.installed.guide import active_agents, blocks, has_alert
 from tests.packages.installed.machines import booted
 
 
-def test_three_machines_by_copying_commands() -> None:
+def test_the_commands_of_the_guide_make_a_cluster_of_three_machines() -> None:
     systems = ("debian12", "debian13", "debian13")
     with booted(*systems) as machines:
         first, began = machines[0], time.monotonic()

@@ -37,7 +37,7 @@ def test_a_node_from_the_source_package_raises_an_alert(python: str, tmp_path: P
     run(*private, "env", "-C", tmp_path, f"PATH={tmp_path}/bin:{os.environ['PATH']}", "bash", "-ec", NODE)
 
 
-def test_pipx_by_the_guide() -> None:
+def test_the_pipx_commands_of_the_guide_give_a_working_install() -> None:
     script = "export HOME=/run/user\n" + blocks("Other systems")[0] + "~/.local/bin/garrison bench --help"
     printed = run("env", f"SHARE={ROOT}", SCRIPTS / "enter", tree("build13"), "bash", "-ec", script)
     assert "(plain" in printed and "throughput" in printed

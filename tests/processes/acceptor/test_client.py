@@ -127,7 +127,7 @@ def scene(play: Callable[[Hub], Any], tmp_path: Path, **options: Any) -> None:
     asyncio.run(run())
 
 
-def test_a_whole_session(tmp_path: Path) -> None:
+def test_a_session_through_an_acceptor_gets_its_acks_and_bundle(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         content = encode_bundle("web", [("agent.conf", b"<agent_config/>"), ("big", os.urandom(700_000))])
         hub.bundles[("web",)] = Bundle(content)
@@ -172,7 +172,7 @@ def test_a_whole_session(tmp_path: Path) -> None:
     scene(play, tmp_path)
 
 
-def test_strangers_are_asked_for_at_the_hub(tmp_path: Path) -> None:
+def test_unknown_agents_are_looked_up_at_the_hub(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         await hub.connect(LATE)
         stranger = await StockAgent(Agent(id="888", name="x1", ip="any", key="e" * 64)).connect(hub.port)
@@ -235,7 +235,7 @@ def test_another_node_keeps_its_agent(tmp_path: Path) -> None:
     scene(play, tmp_path)
 
 
-def test_orders_and_questions_reach_the_acceptor_that_has_the_agent(tmp_path: Path) -> None:
+def test_commands_and_requests_reach_the_acceptor_that_has_the_agent(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         assert await hub.acceptor_pool.send_request("001", "com", b"x") == b"err Cannot send request"
         assert not await hub.acceptor_pool.order("001", control.SYSCHECK_RESTART)
@@ -256,7 +256,7 @@ def test_orders_and_questions_reach_the_acceptor_that_has_the_agent(tmp_path: Pa
     scene(play, tmp_path)
 
 
-def test_changes_of_the_registry_reach_who_is_connected(tmp_path: Path) -> None:
+def test_registry_changes_apply_to_connected_agents(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         hub.bundles[("other",)] = Bundle(b"#other\n")
         agent = await hub.connect(WEB)
@@ -282,7 +282,7 @@ def test_changes_of_the_registry_reach_who_is_connected(tmp_path: Path) -> None:
     scene(play, tmp_path)
 
 
-def test_reading_stops_while_events_find_no_room(tmp_path: Path) -> None:
+def test_reading_pauses_under_backpressure(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         agents = [await hub.connect(agent) for agent in CROWD[:4]]
         hub.free.clear()
@@ -317,7 +317,7 @@ async def _send(agent: StockAgent, lines: list[bytes]) -> None:
         await agent.writer.drain()
 
 
-def test_an_acceptor_that_is_killed_takes_nobody_else_along(
+def test_a_killed_acceptor_affects_only_its_own_agents(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play(hub: Hub) -> None:
@@ -381,7 +381,7 @@ async def let_in_elsewhere(hub: Hub) -> list[StockAgent]:
     return held
 
 
-def test_an_agent_that_went_before_its_acceptor_was_gone_is_named_too(
+def test_an_agent_that_left_just_before_its_acceptor_died_is_logged_too(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def play(hub: Hub) -> None:
@@ -437,7 +437,7 @@ def test_a_child_that_cannot_be_started_is_tried_again(
     asyncio.run(run())
 
 
-def test_a_port_that_is_taken_is_told(tmp_path: Path) -> None:
+def test_a_port_in_use_is_reported(tmp_path: Path) -> None:
     async def run() -> None:
         hub = Hub(tmp_path)
         server = await asyncio.start_server(lambda reader, writer: None, "127.0.0.1", hub.port)
@@ -448,7 +448,7 @@ def test_a_port_that_is_taken_is_told(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_who_is_moved_or_drained_finds_every_door_shut(tmp_path: Path) -> None:
+def test_a_moved_or_drained_agent_is_refused_by_every_acceptor(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         agent = await hub.connect(WEB)
         assert hub.acceptor_pool.move("001", 60.0) and not hub.acceptor_pool.move("002", 60.0)
@@ -480,7 +480,7 @@ def test_who_is_moved_or_drained_finds_every_door_shut(tmp_path: Path) -> None:
     scene(play, tmp_path)
 
 
-def test_a_full_node_says_so(tmp_path: Path) -> None:
+def test_a_full_node_refuses_an_agent_with_the_reason(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         held = [await hub.connect(agent) for agent in CROWD[:3]]
         late = await StockAgent(WEB).connect(hub.port)
@@ -490,7 +490,7 @@ def test_a_full_node_says_so(tmp_path: Path) -> None:
     scene(play, tmp_path, garrison_max_agents=3)
 
 
-def test_what_was_heard_once_is_not_heard_again_at_another_acceptor(tmp_path: Path) -> None:
+def test_a_replayed_message_is_refused_at_another_acceptor(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         agent = await hub.connect(WEB, lambda number: number == 0)
         recorded = encode_frame(agent.seal(b"1:a:once"))
@@ -511,9 +511,9 @@ def test_what_was_heard_once_is_not_heard_again_at_another_acceptor(tmp_path: Pa
     scene(play, tmp_path, remoted_verify_msg_id=1)
 
 
-def test_what_is_sent_counts_upward_over_all_acceptors(tmp_path: Path) -> None:
+def test_sent_counters_increase_across_all_acceptors(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
-        key, last = agent_message.derive(WEB.entry), (0, 0)
+        key, last = agent_message.derive_channel_key(WEB.entry), (0, 0)
         for number in (0, 1, 0, 1, 1, 0):
             agent = await hub.connect(WEB, lambda at, number=number: at == number)
             agent.keepalive()
@@ -529,7 +529,7 @@ def test_what_is_sent_counts_upward_over_all_acceptors(tmp_path: Path) -> None:
     scene(play, tmp_path)
 
 
-def test_datagrams(tmp_path: Path) -> None:
+def test_udp_agents_are_served_through_acceptors(tmp_path: Path) -> None:
     async def run() -> None:
         hub = Hub(tmp_path)
         hub.acceptor_pool._remote = replace(hub.config, protocols=frozenset({"udp"}))

@@ -49,10 +49,10 @@ def test_an_agent_has_one_holder(steps: list[tuple[str, str, int]]) -> None:
         ]
 
 
-def test_agents_are_known_while_they_are_served_and_a_little_before() -> None:
+def test_agents_are_cached_while_connected_and_briefly_before() -> None:
     held = HeldAgents(max_looked_up=2)
     held.learn(WEB, "sum")
-    assert held.get("001") is WEB and held.sum_of(("web",)) == "sum" and not len(held)
+    assert held.get("001") is WEB and held.bundle_checksum(("web",)) == "sum" and not len(held)
     held.hold(WEB)
     for identity in ("002", "003", "004"):
         held.learn(replace(WEB, id=identity), "sum")
@@ -69,7 +69,7 @@ def test_agents_are_known_while_they_are_served_and_a_little_before() -> None:
     held.leave("001")
     assert held.get("001") is None
     held.learn(replace(WEB, groups=()), None)
-    assert held.sum_of(("default",)) is None
+    assert held.bundle_checksum(("default",)) is None
 
 
 def test_of_each_kind_the_latest_report_is_kept_in_order() -> None:
@@ -90,7 +90,7 @@ def test_of_each_kind_the_latest_report_is_kept_in_order() -> None:
     assert reports.take() == []
 
 
-def test_who_was_seen_waits_once() -> None:
+def test_seen_reports_are_deduplicated_and_batched() -> None:
     reports = PendingReports()
     for _ in range(3):
         for number in range(700):
@@ -115,7 +115,7 @@ class Files:
         return Sum(self.sums[groups]) if groups in self.sums else None
 
 
-def test_sums_that_changed_are_told_once() -> None:
+def test_changed_checksums_are_reported_once() -> None:
     files = Files()
     sums = BundleSums(files)
     assert sums.of(()) == "d" and sums.of(("web",)) == "w" and sums.of(("none",)) is None
@@ -123,10 +123,12 @@ def test_sums_that_changed_are_told_once() -> None:
     files.sums = {("web",): "w2", ("none",): "n"}
     assert sums.changed() == [(("default",), None), (("web",), "w2"), (("none",), "n")]
     assert sums.changed() == []
-    assert list(sums.of_changed(("web",))) == [] and list(sums.of_changed(("new",))) == [(("new",), None)]
+    assert list(sums.unsent_checksums(("web",))) == [] and list(sums.unsent_checksums(("new",))) == [
+        (("new",), None)
+    ]
 
 
-def test_a_wave_is_frozen_once_when_it_is_over() -> None:
+def test_the_end_of_a_connection_wave_is_detected_once() -> None:
     waves = ConnectionWaves()
     course = [0, 300, 900, 5000, 9000, 9050, 9055, 9056, 9057, 9060]
     assert [waves.is_over(connections) for connections in course] == [False] * 5 + [True] + [False] * 4

@@ -202,7 +202,9 @@ def test_the_status_follows_the_agent(part: int) -> None:
 
 
 @pytest.mark.parametrize("broken", ["outranks", "_former"])
-def test_a_board_without_its_rules_is_found(broken: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_simulation_detects_a_status_table_without_ordering_rules(
+    broken: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     if broken == "outranks":
         by_clock = lambda new, old: old is None or (new.since, new.session) > (old.since, old.session)  # noqa: E731
         monkeypatch.setattr("garrison.registry.statuses.model.outranks", by_clock)

@@ -82,7 +82,7 @@ async def on(pair: StatusTables, node: str) -> None:
 
 
 @played
-async def test_an_agent_that_moves_to_a_node_whose_clock_is_behind_is_there() -> None:
+async def test_an_agent_that_moves_to_a_node_with_a_slow_clock_is_active() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
@@ -112,7 +112,7 @@ async def test_a_late_report_of_the_node_it_left_changes_nothing() -> None:
 
 
 @played
-async def test_an_agent_that_is_back_before_the_board_knows_of_its_former_life_is_there() -> None:
+async def test_an_agent_that_returns_before_its_old_status_is_loaded_is_active() -> None:
     pair, stop = StatusTables(), Stop()
     former = replace(AgentStatus(id="001"), node="a", session="former", epoch=5, state="active")
     await (await pair.hub.link("a").bucket("status")).put("001", encode_status(former))
@@ -135,7 +135,7 @@ async def test_an_agent_that_is_back_before_the_board_knows_of_its_former_life_i
 
 
 @played
-async def test_who_is_silent_is_counted_by_monotonic_time_on_every_node() -> None:
+async def test_silence_is_measured_by_monotonic_time_on_every_node() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         pair.a.record_keepalive("001", "s1", ALIVE, synced=True)
@@ -158,7 +158,7 @@ async def test_who_is_silent_is_counted_by_monotonic_time_on_every_node() -> Non
 
 
 @played
-async def test_a_new_board_gives_everybody_the_whole_time() -> None:
+async def test_a_new_status_table_gives_every_agent_the_full_timeout() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
@@ -175,7 +175,7 @@ async def test_a_new_board_gives_everybody_the_whole_time() -> None:
 
 
 @played
-async def test_what_is_read_late_on_a_connection_that_the_agent_left_changes_nothing() -> None:
+async def test_a_late_message_on_an_old_connection_changes_nothing() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
@@ -190,7 +190,7 @@ async def test_what_is_read_late_on_a_connection_that_the_agent_left_changes_not
 
 
 @played
-async def test_of_two_sessions_that_do_not_know_each_other_the_one_that_is_heard_of_stays() -> None:
+async def test_of_two_concurrent_sessions_the_one_with_keepalives_stays() -> None:
     for is_on_a in (True, False):
         async with status_tables() as pair:
             pair.hub.cut("a")
@@ -208,7 +208,7 @@ async def test_of_two_sessions_that_do_not_know_each_other_the_one_that_is_heard
 
 
 @played
-async def test_a_master_marks_only_what_it_judged_and_only_while_it_is_the_master() -> None:
+async def test_only_the_current_master_marks_agents_and_only_unchanged_statuses() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         pair.a.record_keepalive("001", "s1", ALIVE, synced=False)
@@ -226,7 +226,7 @@ async def test_a_master_marks_only_what_it_judged_and_only_while_it_is_the_maste
 
 
 @played
-async def test_a_node_that_comes_back_tells_how_long_ago_it_heard_of_its_agents() -> None:
+async def test_a_returning_node_reports_the_age_of_the_last_keepalives() -> None:
     async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
@@ -284,7 +284,7 @@ def test_an_epoch_out_of_range_is_refused() -> None:
             decode_status(text.replace(b'"epoch":0', b'"epoch":' + epoch))
 
 
-def test_records_of_before_have_no_epoch_and_are_read() -> None:
+def test_old_records_without_an_epoch_are_read() -> None:
     text = encode_status(AgentStatus(id="001", state="active", node="a", session="s")).replace(
         b'"epoch":0,', b""
     )
@@ -292,7 +292,7 @@ def test_records_of_before_have_no_epoch_and_are_read() -> None:
 
 
 @played
-async def test_an_agent_that_says_the_same_is_only_seen() -> None:
+async def test_an_unchanged_keepalive_is_recorded_only_as_seen() -> None:
     async with status_tables() as pair:
         assert pair.a.record_seen([("001", "s1")]) == ["001"], "nothing stands there yet"
         pair.a.record_startup("001", "s1", "v4.14.7")

@@ -41,7 +41,7 @@ from garrison.coordination.dispatcher import Gathered, gather_answers
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, Diagnostic, NodeUnavailable, PeerError, Refused
-from garrison.core.rpc import TABLE, A, Request, answer_type, plain
+from garrison.core.rpc import TABLE, A, Request, answer_type, to_json_values
 from garrison.core.tasks import Stop, TaskSet
 from garrison.history.search.alert_stream import AlertStream
 from garrison.history.search.messages import (
@@ -168,7 +168,7 @@ class PlayedCluster:
         return self._answer(question)
 
     def _answer(self, question: Request[Any], **more: str) -> Any:
-        name, given = TABLE[type(question)].name, more | plain(question)
+        name, given = TABLE[type(question)].name, more | to_json_values(question)
         if name not in self.answers:
             raise NodeUnavailable(f"nobody plays {name}")
         answer = self.answers[name]

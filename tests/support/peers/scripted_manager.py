@@ -30,7 +30,7 @@ class ScriptedManager:
 
     def __init__(self, entry: KeyEntry) -> None:
         self.entry = entry
-        self.key = agent_message.derive(entry)
+        self.key = agent_message.derive_channel_key(entry)
         self.messages: list[bytes] = []
         self.methods: list[CipherMethod] = []
         self.prefixes: list[str | None] = []
@@ -67,7 +67,7 @@ class ScriptedManager:
         for message in messages:
             self._counters = self._counters.next()
             method = self.methods[-1] if self.methods else CipherMethod.AES
-            self.send_raw(agent_message.seal(message, self.key, method, self._counters, 7))
+            self.send_raw(agent_message.seal_envelope(message, self.key, method, self._counters, 7))
 
     def send_raw(self, envelope: bytes) -> None:
         if self._writer is not None:
@@ -124,7 +124,7 @@ class ScriptedManager:
 
     def hear(self, envelope: bytes, peer: tuple[str, int] | None = None) -> None:
         self._peer = peer or self._peer
-        found = agent_message.classify(envelope)
+        found = agent_message.classify_envelope(envelope)
         assert not isinstance(found, agent_message.ClearPing)
         opened = agent_message.open_envelope(found.rest, self.key)
         self.prefixes.append(found.id if isinstance(found, agent_message.ById) else None)

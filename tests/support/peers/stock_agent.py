@@ -28,7 +28,7 @@ class StockAgent:
         is_reinstalled: bool = False,
     ) -> None:
         self.agent = agent
-        self._key = agent_message.derive(agent.entry)
+        self._key = agent_message.derive_channel_key(agent.entry)
         self._method = method
         self._prefix = agent.id if with_prefix else None
         self._counters = START if is_reinstalled else None
@@ -45,7 +45,7 @@ class StockAgent:
             counters = StockAgent._sent = StockAgent._sent.next()
         else:
             counters = self._counters = self._counters.next()
-        return agent_message.seal(message, self._key, self._method, counters, 7, prefix=self._prefix)
+        return agent_message.seal_envelope(message, self._key, self._method, counters, 7, prefix=self._prefix)
 
     def send(self, *messages: bytes) -> None:
         self.writer.write(b"".join(encode_frame(self.seal(message)) for message in messages))

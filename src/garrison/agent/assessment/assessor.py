@@ -23,9 +23,9 @@ from garrison.agent.assessment.policy import PolicyFile, PolicyRequirements
 from garrison.agent.assessment.report import AssessedCheck
 from garrison.agent.sources.command_source import run_pipeline
 from garrison.agent.sources.shared import CommandStage
-from garrison.agent.states.table import valid_text
+from garrison.agent.states.table import escape_invalid_utf8
 from garrison.agent.states.untrusted_files import read_regular
-from garrison.config.agent_conf import matches
+from garrison.config.agent_conf import matches_pattern
 from garrison.config.sections.log_pattern import MAX_STEPS
 from garrison.core import osregex
 
@@ -85,9 +85,9 @@ class PolicyRule:
 
 def parse_rule(text: str, variables: Mapping[str, str]) -> PolicyRule:
     """The rule, with `variables` replaced in its target. Raises `UndecidedRule`."""
-    if (found := _RULE.fullmatch(text)) is None or "\0" in text:
+    if (match := _RULE.fullmatch(text)) is None or "\0" in text:
         raise UndecidedRule(f"Invalid rule '{text}': expected f:, d:, c: or p: and a target")
-    target, _, pattern = found[3].partition(" -> ")
+    target, _, pattern = match[3].partition(" -> ")
     for name in sorted(variables, key=len, reverse=True):
         if (
             len(target) + target.count(name) * len(variables[name]) > MAX_TARGET_CHARS
@@ -95,11 +95,11 @@ def parse_rule(text: str, variables: Mapping[str, str]) -> PolicyRule:
         ):
             raise UndecidedRule(f"The variable {name} is too long or holds a NUL")
         target = target.replace(name, variables[name])
-    file_name, _, pattern = pattern.partition(" -> ") if found[2] == "d" else ("", "", pattern)
-    return PolicyRule(found[2], target, file_name, pattern, bool(found[1]))
+    file_name, _, pattern = pattern.partition(" -> ") if match[2] == "d" else ("", "", pattern)
+    return PolicyRule(match[2], target, file_name, pattern, bool(match[1]))
 
 
-def command_words(command: str) -> tuple[str, ...]:
+def split_command(command: str) -> tuple[str, ...]:
     """The program and its arguments. Only blanks, double quotes and backslashes have a meaning; there is no shell."""
     words = re.findall(r'(?:\\.|"(?:\\.|[^"\\])*+"?|[^ "\\])++', command, re.DOTALL)
     return tuple(re.sub(r'\\(.)|"', r"\1", word, flags=re.DOTALL) for word in words)
@@ -109,7 +109,8 @@ def has_line(lines: Iterable[bytes], pattern: str, *, is_pcre2: bool = False) ->
     """True when one line fits all terms of `pattern`. Raises `UndecidedRule` for an invalid or slow expression."""
     try:
         terms = [
-            (each.startswith("!"), _term(each.removeprefix("!"), is_pcre2)) for each in pattern.split(" && ")
+            (term_text.startswith("!"), _compile_term(term_text.removeprefix("!"), is_pcre2))
+            for term_text in pattern.split(" && ")
         ]
         has_long_line = False
         for line in lines:
@@ -126,15 +127,15 @@ def has_line(lines: Iterable[bytes], pattern: str, *, is_pcre2: bool = False) ->
     return False
 
 
-def _term(text: str, is_pcre2: bool) -> LineTest:
+def _compile_term(text: str, is_pcre2: bool) -> LineTest:
     if text[:2].lower() == "r:":
-        search = _searcher(text[2:].encode(), is_pcre2)
+        search = _compile_search(text[2:].encode(), is_pcre2)
         return lambda line: search(line) is not None
     if text[:2].lower() != "n:":
         return lambda line: line.lower() == text.encode().lower()
     if (parts := _COMPARISON.fullmatch(text[2:])) is None:
         raise UndecidedRule(f"Invalid term '{text}': expected an ending such as 'compare <= 4'")
-    search, compare, bound = _searcher(parts[1].encode(), is_pcre2), _OPERATORS[parts[2]], int(parts[3])
+    search, compare, bound = _compile_search(parts[1].encode(), is_pcre2), _OPERATORS[parts[2]], int(parts[3])
 
     def test(line: bytes) -> bool:
         if (captures := search(line)) is None:
@@ -146,16 +147,21 @@ def _term(text: str, is_pcre2: bool) -> LineTest:
     return test
 
 
-def _searcher(source: bytes, is_pcre2: bool) -> Callable[[bytes], tuple[bytes, ...] | None]:
+def _compile_search(source: bytes, is_pcre2: bool) -> Callable[[bytes], tuple[bytes, ...] | None]:
     """A function that returns the captures in a line; None without a match."""
     if is_pcre2:
         compiled = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_STEPS + source, jit=False)
-        return lambda line: tuple(found.groups(b"")) if (found := compiled.search(line)) else None
+        return lambda line: tuple(match.groups(b"")) if (match := compiled.search(line)) else None
     alternatives = osregex.parse(source)
 
     def search(line: bytes) -> tuple[bytes, ...] | None:
-        walks = (osregex.walk(each, line.lower(), captures=each.groups > 0) for each in alternatives)
-        return next((osregex.captures_of(line, each[1]) for each in walks if each is not None), None)
+        walks = (
+            osregex.match_alternative(alternative, line.lower(), captures=alternative.groups > 0)
+            for alternative in alternatives
+        )
+        return next(
+            (osregex.extract_captures(line, walked[1]) for walked in walks if walked is not None), None
+        )
 
     return search
 
@@ -178,23 +184,23 @@ class PolicyAssessor:
             try:
                 rule = parse_rule(text, self._file.variables or {})
                 targets.setdefault(TARGET_MEMBERS[rule.kind], []).append(rule.target)
-                output = await self._output(rule.target) if rule.kind == "c" else b""
+                output = await self._run_command(rule.target) if rule.kind == "c" else b""
                 is_true = (
                     await asyncio.to_thread(_RuleSearch(rule, is_pcre2).finds, output) != rule.is_negated
                 )
             except UndecidedRule as error:
-                reason = reason or valid_text(str(error))[:1000]
+                reason = reason or escape_invalid_utf8(str(error))[:1000]
                 continue
             if is_true != (condition == "all"):
                 return AssessedCheck("passed" if condition == "any" else "failed", targets)
         return AssessedCheck("" if reason else "failed" if condition == "any" else "passed", targets, reason)
 
-    async def _output(self, command: str) -> bytes:
+    async def _run_command(self, command: str) -> bytes:
         if not self._may_run_commands:
             raise UndecidedRule(
                 f"The command '{command}' came from a manager, and this agent lacks sca.remote_commands=1"
             )
-        stage = CommandStage(command_words(command) or ("",), joins_errors=True)
+        stage = CommandStage(split_command(command) or ("",), joins_errors=True)
         try:
             output, status = await run_pipeline([stage], self._timeout_s)
         except OSError as error:
@@ -217,26 +223,26 @@ class _RuleSearch:
         if rule.kind == "c":
             return not rule.pattern or self._has_line(output.splitlines(), rule.pattern)
         if rule.kind == "p":
-            names = (os.fsencode(each.info["name"] or "") for each in psutil.process_iter(["name"]))
+            names = (os.fsencode(process.info["name"] or "") for process in psutil.process_iter(["name"]))
             return self._has_line(names, rule.target)
         if rule.kind == "r":
             raise UndecidedRule("This host has no Windows registry")
         paths = map(Path, filter(None, rule.target.split(",")))
-        return self._any(paths, self._file_fits if rule.kind == "f" else self._folder_fits)
+        return self._any_path_matches(paths, self._file_matches if rule.kind == "f" else self._folder_matches)
 
-    def _in_time(self, items: Iterable[T]) -> Iterator[T]:
+    def _iter_until_deadline(self, items: Iterable[T]) -> Iterator[T]:
         for item in items:
             if time.monotonic() > self._ends:
                 raise UndecidedRule(f"The search in '{self._rule.target}' took too long")
             yield item
 
     def _has_line(self, lines: Iterable[bytes], pattern: str) -> bool:
-        return has_line(self._in_time(lines), pattern, is_pcre2=self._is_pcre2)
+        return has_line(self._iter_until_deadline(lines), pattern, is_pcre2=self._is_pcre2)
 
-    def _any(self, paths: Iterable[Path], fits: Callable[[Path], bool]) -> bool:
+    def _any_path_matches(self, paths: Iterable[Path], fits: Callable[[Path], bool]) -> bool:
         """True when one path fits, even if others are undecided."""
         reason = ""
-        for path in self._in_time(paths):
+        for path in self._iter_until_deadline(paths):
             try:
                 if fits(path):
                     return True
@@ -252,23 +258,27 @@ class _RuleSearch:
             raise UndecidedRule(reason)
         return False
 
-    def _file_fits(self, path: Path) -> bool:
+    def _file_matches(self, path: Path) -> bool:
         if self._rule.pattern:
             return self._has_line(read_regular(path).splitlines(), self._rule.pattern)
         if path.exists() and not path.is_file():
             raise UndecidedRule(f"'{path}' is not a regular file")
         return path.exists()
 
-    def _folder_fits(self, folder: Path) -> bool:
+    def _folder_matches(self, folder: Path) -> bool:
         return (
-            self._any(sorted(folder.iterdir()), self._entry_fits) if self._rule.file_name else folder.is_dir()
+            self._any_path_matches(sorted(folder.iterdir()), self._entry_matches)
+            if self._rule.file_name
+            else folder.is_dir()
         )
 
-    def _entry_fits(self, path: Path) -> bool:
+    def _entry_matches(self, path: Path) -> bool:
         if path.is_dir() and not path.is_symlink():
-            return self._folder_fits(path)
+            return self._folder_matches(path)
         wanted = self._rule.file_name
         is_named = (
-            has_line([os.fsencode(path.name)], wanted) if wanted[:2] == "r:" else matches(wanted, path.name)
+            has_line([os.fsencode(path.name)], wanted)
+            if wanted[:2] == "r:"
+            else matches_pattern(wanted, path.name)
         )
-        return is_named and self._file_fits(path)
+        return is_named and self._file_matches(path)

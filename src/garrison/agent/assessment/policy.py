@@ -75,16 +75,20 @@ def decode_policy(content: bytes) -> PolicyFile:
     """The policy in a YAML file. Raises `InvalidPolicyFile`."""
     try:
         _check_shape(content)
-        found = msgspec.convert(yaml.load(content, _LOADER), PolicyFile, strict=False)
+        policy_file = msgspec.convert(yaml.load(content, _LOADER), PolicyFile, strict=False)
     except (yaml.YAMLError, msgspec.ValidationError) as error:
         raise InvalidPolicyFile(" ".join(str(error).split())) from error
-    ((number, count),) = Counter(check.id for check in found.checks).most_common(1)
+    ((number, count),) = Counter(check.id for check in policy_file.checks).most_common(1)
     if count > 1:
         raise InvalidPolicyFile(f"{count} checks have the id {number}")
-    rules = sum(len(each.rules) for each in (*found.checks, found.requirements) if each)
-    if rules > MAX_RULES or len(found.variables) > MAX_VARIABLES:
+    rules = sum(
+        len(policy_check.rules)
+        for policy_check in (*policy_file.checks, policy_file.requirements)
+        if policy_check
+    )
+    if rules > MAX_RULES or len(policy_file.variables) > MAX_VARIABLES:
         raise InvalidPolicyFile(f"it has more than {MAX_RULES} rules or more than {MAX_VARIABLES} variables")
-    return found
+    return policy_file
 
 
 def _check_shape(content: bytes) -> None:

@@ -15,17 +15,17 @@ from garrison.agent.assessment.policy import PolicyFile, PolicyFileCheck
 
 def sca_message(kind: str, **members: object) -> bytes:
     """A message of the type `kind`, without its empty texts."""
-    return b"p:sca:" + msgspec.json.encode({"type": kind, **_filled(members)})
+    return b"p:sca:" + msgspec.json.encode({"type": kind, **_drop_empty_members(members)})
 
 
-def _filled(members: Mapping[str, object]) -> dict[str, object]:
+def _drop_empty_members(members: Mapping[str, object]) -> dict[str, object]:
     return {name: value for name, value in members.items() if value not in ("", {})}
 
 
-def _joined(texts: tuple[str | dict[str, str], ...] | str) -> str:
+def _join_texts(texts: tuple[str | dict[str, str], ...] | str) -> str:
     if isinstance(texts, str):
         return texts
-    return ",".join(each if isinstance(each, str) else ",".join(each.values()) for each in texts)
+    return ",".join(entry if isinstance(entry, str) else ",".join(entry.values()) for entry in texts)
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,24 +51,24 @@ class PolicyScanReport:
     def news(self, before: PolicyScanReport | None) -> Iterator[bytes]:
         """The changed checks and the summary. For a new file the summary is enough: the manager asks for a dump."""
         if before is None or before.file_sha256 != self.file_sha256:
-            yield self._summary(first_scan=1)
+            yield self._encode_summary(first_scan=1)
             return
         for check in self.file.checks:
             if before.results[check.id].result != self.results[check.id].result:
-                yield self._check(check)
-        yield self._summary()
+                yield self._encode_check(check)
+        yield self._encode_summary()
 
     def dump(self, *, has_summary: bool) -> Iterator[bytes]:
         """The answer to `sca-dump`."""
-        yield from map(self._check, self.file.checks)
+        yield from map(self._encode_check, self.file.checks)
         yield sca_message(
             "dump_end", policy_id=self.file.policy.id, elements_sent=len(self.results), scan_id=self.scan_id
         )
         if has_summary:
-            yield self._summary(force_alert="1")
+            yield self._encode_summary(force_alert="1")
 
-    def _check(self, check: PolicyFileCheck) -> bytes:
-        found, policy = self.results[check.id], self.file.policy
+    def _encode_check(self, check: PolicyFileCheck) -> bytes:
+        assessed, policy = self.results[check.id], self.file.policy
         members = {
             "id": check.id,
             "title": check.title,
@@ -76,23 +76,29 @@ class PolicyScanReport:
             "rationale": check.rationale,
             "remediation": check.remediation,
             "compliance": {
-                name: _joined(parts) for each in check.compliance or () for name, parts in each.items()
+                name: _join_texts(parts)
+                for standard in check.compliance or ()
+                for name, parts in standard.items()
             },
             "rules": check.rules,
             "condition": check.condition,
-            "references": _joined(check.references),
-            **{member: ",".join(dict.fromkeys(targets)) for member, targets in found.targets.items()},
+            "references": _join_texts(check.references),
+            **{member: ",".join(dict.fromkeys(targets)) for member, targets in assessed.targets.items()},
             **(
-                {"result": found.result}
-                if found.result
-                else {"status": "Not applicable", "reason": found.reason}
+                {"result": assessed.result}
+                if assessed.result
+                else {"status": "Not applicable", "reason": assessed.reason}
             ),
         }
         return sca_message(
-            "check", id=self.scan_id, policy=policy.name, policy_id=policy.id, check=_filled(members)
+            "check",
+            id=self.scan_id,
+            policy=policy.name,
+            policy_id=policy.id,
+            check=_drop_empty_members(members),
         )
 
-    def _summary(self, **marks: object) -> bytes:
+    def _encode_summary(self, **marks: object) -> bytes:
         results = [self.results[number].result for number in sorted(self.results)]
         counts, policy = Counter(results), self.file.policy
         return sca_message(
@@ -102,7 +108,7 @@ class PolicyScanReport:
             policy_id=policy.id,
             file=policy.file,
             description=policy.description,
-            references=_joined(policy.references),
+            references=_join_texts(policy.references),
             passed=counts["passed"],
             failed=counts["failed"],
             invalid=counts[""],

@@ -29,18 +29,18 @@ def policy_paths(config: ScaConfig, home: Path) -> dict[Path, bool]:
     A shipped policy counts as a file of `ruleset/sca`: a file of its name replaces it, and that path switches it off.
     """
     local, shared = home / "ruleset/sca", os.path.realpath(home / "etc/shared")
-    found = {
-        local / each.name: each
+    policy_files = {
+        local / file.name: file
         for folder in (SHIPPED_POLICIES, local)
-        for each in sorted(folder.glob("*.y*ml"))
+        for file in sorted(folder.glob("*.y*ml"))
     }
-    is_local = dict.fromkeys(found.values(), True)
+    is_local = dict.fromkeys(policy_files.values(), True)
     is_enabled = dict(is_local)
-    for each in config.policies:
-        path = found.get(home / each.path, home / each.path)
-        is_enabled[path] = each.enabled
-        if not each.is_pushed:
-            is_local[path] = each.enabled
+    for policy in config.policies:
+        path = policy_files.get(home / policy.path, home / policy.path)
+        is_enabled[path] = policy.enabled
+        if not policy.is_pushed:
+            is_local[path] = policy.enabled
     return {
         path: is_local.get(path, False) and not Path(os.path.realpath(path)).is_relative_to(shared)
         for path in is_enabled
@@ -91,7 +91,12 @@ class AssessmentScanner(ScanModule):
                     self._reports[path] = report
                     await self._send(report.news(before))
         await self._send(
-            [sca_message("policies", policies=[each.file.policy.id for each in self._reports.values()])]
+            [
+                sca_message(
+                    "policies",
+                    policies=[policy_report.file.policy.id for policy_report in self._reports.values()],
+                )
+            ]
         )
 
     async def _assess(self, path: Path, is_trusted: bool) -> PolicyScanReport | None:

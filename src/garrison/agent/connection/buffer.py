@@ -103,7 +103,7 @@ class EventBuffer(Generic[Item]):
             self._waiting.append(item)
         else:
             self.dropped += 1
-        self._rise(now)
+        self._raise_level(now)
         return fits
 
     def empty(self) -> list[Item]:
@@ -119,19 +119,19 @@ class EventBuffer(Generic[Item]):
     def next_change(self, now: float) -> LevelChange | None:
         """The next change of level to report; it is sent before the waiting events."""
         if self._settings.enabled:
-            self._rise(now)
-            self._fall()
+            self._raise_level(now)
+            self._lower_level()
         return self._changes.popleft() if self._changes else None
 
     def take(self, now: float) -> Item | None:
         """Remove and return the oldest event; None when there is none or the rate limit holds it back."""
-        if not self._waiting or now < self.next_turn(now):
+        if not self._waiting or now < self.next_send_time(now):
             return None
         if self._settings.enabled:
             self._credit_at = max(self._credit_at, now - BURST_S) + 1 / self._settings.events_per_second
         return self._waiting.popleft()
 
-    def next_turn(self, now: float) -> float:
+    def next_send_time(self, now: float) -> float:
         """The time at which the rate limit lets the next event pass."""
         if not self._settings.enabled or now - self._credit_at > BURST_S:
             return now
@@ -143,52 +143,54 @@ class EventBuffer(Generic[Item]):
             return self._full_since + self._settings.tolerance_s
         return None
 
-    def _percent(self) -> float:
+    def _fill_percent(self) -> float:
         return 100 * len(self._waiting) / self._settings.queue_size
 
-    def _rise(self, now: float) -> None:
+    def _raise_level(self, now: float) -> None:
         if not self._settings.enabled:
             return
         if self._level in (BufferLevel.NORMAL, BufferLevel.WARNING) and self.room() == 0:
             self._level = BufferLevel.FULL
             self._full_since = now
             self._changes.append(_FULL)
-        elif self._level is BufferLevel.NORMAL and self._percent() >= self._settings.warn_level:
+        elif self._level is BufferLevel.NORMAL and self._fill_percent() >= self._settings.warn_level:
             self._level = BufferLevel.WARNING
-            self._changes.append(_warning(self._settings.warn_level))
+            self._changes.append(_warning_level_change(self._settings.warn_level))
         elif self._level is BufferLevel.FULL and now - self._full_since >= self._settings.tolerance_s:
             self._level = BufferLevel.FLOODED
             self._changes.append(_FLOODED)
 
-    def _fall(self) -> None:
+    def _lower_level(self) -> None:
         if (
             self._level in (BufferLevel.FULL, BufferLevel.FLOODED)
-            and self._percent() < self._settings.warn_level
+            and self._fill_percent() < self._settings.warn_level
         ):
             self._level = BufferLevel.WARNING
-        if self._level is BufferLevel.WARNING and self._percent() <= self._settings.normal_level:
+        if self._level is BufferLevel.WARNING and self._fill_percent() <= self._settings.normal_level:
             self._level = BufferLevel.NORMAL
-            self._changes.append(_normal(self._settings.normal_level))
+            self._changes.append(_normal_level_change(self._settings.normal_level))
 
 
-def _event(level: str) -> bytes:
+def _encode_level_event(level: str) -> bytes:
     return f"1:wazuh-agent:wazuh: Agent buffer: '{level}'.".encode()
 
 
-def _warning(percent: int) -> LevelChange:
-    return LevelChange(event=_event(f"{percent}%"), log_level="WARNING", line=f"Agent buffer at {percent} %.")
+def _warning_level_change(percent: int) -> LevelChange:
+    return LevelChange(
+        event=_encode_level_event(f"{percent}%"), log_level="WARNING", line=f"Agent buffer at {percent} %."
+    )
 
 
-def _normal(percent: int) -> LevelChange:
+def _normal_level_change(percent: int) -> LevelChange:
     line = f"Agent buffer is under {percent} %. Working properly again."
-    return LevelChange(event=_event("normal"), log_level="INFO", line=line)
+    return LevelChange(event=_encode_level_event("normal"), log_level="INFO", line=line)
 
 
 _FULL = LevelChange(
-    event=_event("full"), log_level="WARNING", line="Agent buffer is full: Events may be lost."
+    event=_encode_level_event("full"), log_level="WARNING", line="Agent buffer is full: Events may be lost."
 )
 _FLOODED = LevelChange(
-    event=_event("flooded"),
+    event=_encode_level_event("flooded"),
     log_level="WARNING",
     line="Agent buffer is flooded: Producing too many events.",
 )

@@ -156,7 +156,7 @@ class Connection:
         self._is_open = True
         self._is_refused = False
         """True after an error of a UDP socket. It reports the refusal of an earlier datagram."""
-        self._reading = start(self._read(), name="agent.read")
+        self._reading = start(self._run_reader(), name="agent.read")
 
     @property
     def local_ip(self) -> str | None:
@@ -185,7 +185,7 @@ class Connection:
         self._in_flight.wrote(len(frame), item)
         self._pending += frame
         if len(self._pending) > MAX_PENDING_BYTES:
-            self._break_soon()
+            self._report_lost_soon()
         elif not self._is_full:
             self._flush()
 
@@ -197,7 +197,7 @@ class Connection:
             pass  # UDP may lose a datagram here as well as on the network
         except OSError:
             self._is_refused = True
-            self._break_soon()
+            self._report_lost_soon()
         if not self._is_refused:
             self._in_flight.settle(1)
 
@@ -206,14 +206,14 @@ class Connection:
         if not len(self._in_flight):
             return
         if self._is_tcp:
-            self._in_flight.settle(self._unacknowledged())
+            self._in_flight.settle(self._count_unacknowledged())
         elif self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             self._is_refused = True
-            self._break_soon()
+            self._report_lost_soon()
         elif not self._is_refused:
             self._in_flight.settle(0)
 
-    def _unacknowledged(self) -> int:
+    def _count_unacknowledged(self) -> int:
         return len(self._pending) + _unacknowledged_bytes(self._socket)
 
     def close(self) -> list[QueuedEvent]:
@@ -227,7 +227,7 @@ class Connection:
         if self._is_full:
             loop.remove_writer(self._socket)
         self.settle()
-        unacknowledged = self._in_flight.take_back()
+        unacknowledged = self._in_flight.take_unacknowledged()
         if unacknowledged:
             with contextlib.suppress(OSError):
                 self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_NONE)
@@ -242,32 +242,32 @@ class Connection:
         except (BlockingIOError, InterruptedError):
             if not self._is_full:
                 self._is_full = True
-                asyncio.get_running_loop().add_writer(self._socket, self._has_room)
+                asyncio.get_running_loop().add_writer(self._socket, self._on_writable)
         except OSError:
-            self._break_soon()
+            self._report_lost_soon()
 
-    def _has_room(self) -> None:
+    def _on_writable(self) -> None:
         asyncio.get_running_loop().remove_writer(self._socket)
         self._is_full = False
         self._flush()
         if not self._pending and self._is_open:
             self._listener.writable()
 
-    def _break_soon(self) -> None:
+    def _report_lost_soon(self) -> None:
         asyncio.get_running_loop().call_soon(self._report_lost)
 
     def _report_lost(self) -> None:
         if self._is_open:
             self._listener.lost()
 
-    async def _read(self) -> None:
+    async def _run_reader(self) -> None:
         try:
-            await self._listen()
+            await self._receive_until_closed()
         except Exception:
             log.exception("processing a message of the manager failed; closing the connection")
             self._report_lost()
 
-    async def _listen(self) -> None:
+    async def _receive_until_closed(self) -> None:
         loop = asyncio.get_running_loop()
         frames = FrameReader()
         while self._is_open:

@@ -17,7 +17,14 @@ from garrison.agent.store import CounterFile
 from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError
 from garrison.wire.address import is_single_ipv4
-from garrison.wire.agent_message import PING, CipherMethod, OpenFailure, derive, open_envelope, seal
+from garrison.wire.agent_message import (
+    PING,
+    CipherMethod,
+    OpenFailure,
+    derive_channel_key,
+    open_envelope,
+    seal_envelope,
+)
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.receipts import NUMBERED, Agreement
 
@@ -48,7 +55,7 @@ class AgentLink:
     def use(self, entry: KeyEntry, crypto_method: str) -> None:
         """Use this key for all further messages."""
         self._entry = entry
-        self._key = derive(entry)
+        self._key = derive_channel_key(entry)
         self._method = CipherMethod.BLOWFISH if crypto_method == "blowfish" else CipherMethod.AES
         self._prefix = None if is_single_ipv4(entry.ip) else entry.id
         name = "Blowfish" if self._method is CipherMethod.BLOWFISH else "AES"
@@ -129,7 +136,7 @@ class AgentLink:
             self._reported_counters = True
             self._log(AgentLogLine("ERROR", self._counters.failure))
         try:
-            envelope = seal(
+            envelope = seal_envelope(
                 message, self._key, self._method, counters, self._entropy.below(65536), prefix=self._prefix
             )
         except PeerError:
@@ -150,11 +157,11 @@ class AgentLink:
         try:
             return open_envelope(envelope, self._key).message
         except OpenFailure as failure:
-            self._log(_problem(failure, self._entry))
+            self._log(_format_decrypt_failure(failure, self._entry))
             return None
 
 
-def _problem(failure: OpenFailure, entry: KeyEntry) -> AgentLogLine:
+def _format_decrypt_failure(failure: OpenFailure, entry: KeyEntry) -> AgentLogLine:
     who = f"Message received from agent '{entry.id}' at '{entry.ip}'."
     texts = {
         1403: ("ERROR", f"(1403): Incorrectly formatted message from agent '{entry.id}'."),

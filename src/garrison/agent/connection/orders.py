@@ -45,7 +45,7 @@ class ManagerOrders:
 
     def receive(self, order: control.FromManager) -> list[Command]:
         """Commands for one control message; none for those that concern the connection itself."""
-        self.transfer.control_seen()
+        self.transfer.reset_stray_warning()
         match order:
             case control.FileBegin(md5=md5, name=name):
                 return self.transfer.begin(md5, name)
@@ -54,7 +54,7 @@ class ManagerOrders:
             case control.Execd(payload=payload):
                 return [RunResponse(payload)]
             case control.AgentRequest(counter=counter, target=target, payload=payload):
-                return self._request(counter, target, payload)
+                return self._handle_request(counter, target, payload)
             case control.RequestAck(counter=counter):
                 self._answers.acknowledge(counter)
                 return []
@@ -66,7 +66,7 @@ class ManagerOrders:
             case _:
                 return []
 
-    def _request(self, counter: str, target: str, payload: bytes | None) -> list[Command]:
+    def _handle_request(self, counter: str, target: str, payload: bytes | None) -> list[Command]:
         if not payload:
             return [AgentLogLine("ERROR", "Request format is incorrect [payload].")]
         acks: list[Command] = []

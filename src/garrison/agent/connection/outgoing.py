@@ -62,7 +62,7 @@ class InFlight:
             if item is not None:
                 item.mark_sent()
 
-    def take_back(self) -> list[QueuedEvent]:
+    def take_unacknowledged(self) -> list[QueuedEvent]:
         """Remove and return the unacknowledged events, oldest first."""
         items = [item for _, item in self._items if item is not None]
         self._items.clear()

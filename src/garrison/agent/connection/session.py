@@ -276,7 +276,7 @@ class AgentSession:
         if isinstance(order, control.Ack):
             self.liveness.acknowledged(now)
         elif isinstance(order, control.ForceReconnect):
-            self._choose_home(message, now)
+            self._remember_home_node(message, now)
             text = "Wazuh Agent will be reconnected because a reconnect message was received"
             return [AgentLogLine("INFO", text), *self._reconnect(False, now)]
         return self._orders.receive(order)
@@ -364,7 +364,7 @@ class AgentSession:
 
     # Transitions
 
-    def _choose_home(self, order: bytes, now: float) -> None:
+    def _remember_home_node(self, order: bytes, now: float) -> None:
         """Remember a node that stops. A node of 0.3.0 gives no reason, so it counts as stopping unless it refuses."""
         if order != NODE_STOPS and self.agreement is not Agreement.RECEIPTS:
             self._forget_home()
@@ -428,26 +428,26 @@ class AgentSession:
             return self._connect(now)
         lines: list[Command] = []
         if self.servers.are_all_exhausted:
-            lines = [self._no_reply(), AgentLogLine("WARNING", "Unable to connect to any server.")]
+            lines = [self._no_reply_log_line(), AgentLogLine("WARNING", "Unable to connect to any server.")]
         failed, self._asked_again = self.servers.current, False
         self.servers.advance()
         if self.servers.current != failed:
-            lines.append(self._trying_next())
+            lines.append(self._next_server_log_line())
         return lines + self._connect(now)
 
     def _try_again(self, now: float) -> list[Command]:
         """The next attempt in the order of stock agents."""
         if not self.servers.is_exhausted:
             return self._connect(now)
-        no_reply, self._asked_again = self._no_reply(), False
+        no_reply, self._asked_again = self._no_reply_log_line(), False
         if self.servers.advance():
-            return [no_reply, self._trying_next(), *self._connect(now)]
+            return [no_reply, self._next_server_log_line(), *self._connect(now)]
         return [no_reply, AgentLogLine("WARNING", "Unable to connect to any server."), *self._connect(now)]
 
-    def _trying_next(self) -> AgentLogLine:
+    def _next_server_log_line(self) -> AgentLogLine:
         return AgentLogLine("INFO", f"Trying next server ip in the line: '{self.servers.current.address}'.")
 
-    def _no_reply(self) -> AgentLogLine:
+    def _no_reply_log_line(self) -> AgentLogLine:
         waiting = (
             f"(4101): Waiting for server reply (not started). Tried: '{self.servers.current.address}'. "
             f"Ensure that the manager version is '{self.settings.version}' or higher."

@@ -96,13 +96,13 @@ class AgentSessionDriver:
             envelope=self._receive,
             lost=self._report_lost,
             oversize=self._report_oversize,
-            writable=self._resume,
-            heard=self._report_heard,
+            writable=self._resume_sending,
+            heard=self._report_data_received,
         )
         own_ip = self.link.attach(opened, listener)
         self.do(self.session.connected(own_ip, self._clock.monotonic()))
 
-    def _follow_search(self) -> None:
+    def _update_server_search(self) -> None:
         """Start or end the search, as the session wants it."""
         servers = self.session.wanted_servers
         if servers == self._searched:
@@ -110,9 +110,11 @@ class AgentSessionDriver:
         if self._searching is not None:
             self._searching.cancel()
         self._searched = servers
-        self._searching = self._task_set.start(self._search(servers), name="search") if servers else None
+        self._searching = (
+            self._task_set.start(self._search_servers(servers), name="search") if servers else None
+        )
 
-    async def _search(self, servers: tuple[ServerConfig, ...]) -> None:
+    async def _search_servers(self, servers: tuple[ServerConfig, ...]) -> None:
         server, opened = await find_server(servers, self.session.settings.local_ip, self._clock)
         self._searching, self._searched = None, ()
         commands = self.session.server_answered(server, self._clock.monotonic())
@@ -139,13 +141,13 @@ class AgentSessionDriver:
         if envelope == PONG:
             self.link.confirm_datagrams()
             self.do(self.session.ponged())
-            self._resume()
+            self._resume_sending()
         elif (message := self.link.open(envelope)) is None:
             self.do(self.session.undecryptable(now))
         elif self.link.agreement.has_receipts and message.startswith(receipts.RECEIPT):
             self.link.confirm(message.removeprefix(receipts.RECEIPT))
             self.session.liveness.received(now)
-            self._resume()
+            self._resume_sending()
         elif message.startswith(control.FORCE_RECONNECT) and self.link.unconfirmed:
             self.link.confirm_datagrams(is_all=True)  # the node reads its socket empty before it closes it
             self._order_to_leave = message
@@ -156,7 +158,7 @@ class AgentSessionDriver:
                 self.link.agreement = self.session.agreement
             self.do(commands)
 
-    def _report_heard(self) -> None:
+    def _report_data_received(self) -> None:
         self.session.heard()
         self._wake.set()
 
@@ -167,7 +169,7 @@ class AgentSessionDriver:
     def _report_oversize(self) -> None:
         self.do(self.session.oversize(self._clock.monotonic()))
 
-    def _resume(self) -> None:
+    def _resume_sending(self) -> None:
         self._writable.set()
         self._wake.set()
 
@@ -235,7 +237,7 @@ class AgentSessionDriver:
             self._wake.clear()
             now = self._clock.monotonic()
             if self._awaits_last_receipt(now):
-                self._watch(now)
+                self._run_watchdog(now)
                 await self._sleep_until(
                     min(filter(None, (self._leave_at, self.session.watchdog.next_deadline())))
                 )
@@ -246,14 +248,14 @@ class AgentSessionDriver:
                 self._perform(command)
             self.link.settle()
             self._send_events(now)
-            self._watch(now)
+            self._run_watchdog(now)
             await after_round()
-            await self._sleep_until(min(self._deadlines(now), default=None))
+            await self._sleep_until(min(self._iter_deadlines(now), default=None))
 
-    def _watch(self, now: float) -> None:
+    def _run_watchdog(self, now: float) -> None:
         for command in self.session.watch(now, has_unconfirmed=bool(self.link.unconfirmed)):
             self._perform(command)
-        self._follow_search()
+        self._update_server_search()
 
     def _awaits_last_receipt(self, now: float) -> bool:
         """True while a planned reconnection waits, so that the next node gets no event that this one writes."""
@@ -262,7 +264,7 @@ class AgentSessionDriver:
         self._leave_at = self._leave_at or now + LAST_RECEIPT_S
         return now < self._leave_at
 
-    def _deadlines(self, now: float) -> Iterator[float]:
+    def _iter_deadlines(self, now: float) -> Iterator[float]:
         if (at := self.session.next_deadline()) is not None:
             yield at
         if (at := self.session.watchdog.next_deadline()) is not None:
@@ -272,7 +274,7 @@ class AgentSessionDriver:
         if not self.link.is_settled:
             yield now + SETTLE_S
         if len(self.buffer) and self.link.is_idle:
-            yield self.buffer.next_turn(now)
+            yield self.buffer.next_send_time(now)
         if (at := self.buffer.next_deadline()) is not None:
             yield at
 

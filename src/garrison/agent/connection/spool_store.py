@@ -151,7 +151,7 @@ class AgentSpool:
             with self._database as database:
                 if self._confirmed:
                     database.executemany("DELETE FROM events WHERE row = ?", self._confirmed)
-                if rows := [(row, each.number, each.message) for row, each in self._unstored.items()]:
+                if rows := [(row, event.number, event.message) for row, event in self._unstored.items()]:
                     database.executemany("INSERT INTO events VALUES (?, ?, ?)", rows)
                 if progress != self.stored:
                     self._store_progress(database, progress)
@@ -163,7 +163,10 @@ class AgentSpool:
         self.stored, self._unstored, self._confirmed, self._retry_at = progress, {}, [], None
 
     def _store_progress(self, database: sqlite3.Connection, progress: SourceProgress) -> None:
-        before, after = _by_path(self.stored.positions if self.stored else []), _by_path(progress.positions)
+        before, after = (
+            _group_by_path(self.stored.positions if self.stored else []),
+            _group_by_path(progress.positions),
+        )
         for path in before.keys() - after.keys():
             database.execute("DELETE FROM positions WHERE path = ?", (os.fsencode(path),))
         for path, generations in after.items():
@@ -187,5 +190,5 @@ class AgentSpool:
             database.close()
 
 
-def _by_path(positions: list[Position]) -> dict[str, list[Position]]:
+def _group_by_path(positions: list[Position]) -> dict[str, list[Position]]:
     return {path: list(group) for path, group in groupby(positions, lambda one: one.path)}

@@ -51,14 +51,14 @@ _NO_LOGIN = 2**32 - 1
 _NUMBERS = ("uid", "gid", "euid", "auid", "pid", "ppid")
 
 
-def _text(value: str) -> str:
+def _decode_audit_value(value: str) -> str:
     try:
         return bytes.fromhex(value).decode("utf-8", "backslashreplace")
     except ValueError:
         return value.strip('"')
 
 
-def _remember(table: OrderedDict[K, T], key: K, value: T) -> None:
+def _put_bounded(table: OrderedDict[K, T], key: K, value: T) -> None:
     table[key] = value
     table.move_to_end(key)
     if len(table) > MAX_REMEMBERED:
@@ -81,18 +81,19 @@ class ChangeAuthors:
         fields = dict(word.partition("=")[::2] for word in text.decode("ascii", "replace").split())
         if kind == b"SYSCALL":
             is_ours = (
-                AUDIT_KEY in _text(fields.get("key", "")).split("\x01") and fields.get("success") == "yes"
+                AUDIT_KEY in _decode_audit_value(fields.get("key", "")).split("\x01")
+                and fields.get("success") == "yes"
             )
             if is_ours and all(re.fullmatch(r"\d{1,10}", fields.get(name, "")) for name in _NUMBERS):
-                _remember(self._calls, serial, self._author(fields))
+                _put_bounded(self._calls, serial, self._parse_author(fields))
         elif (author := self._calls.get(serial)) is not None:
             if kind == b"CWD":
-                author["cwd"] = _text(fields.get("cwd", ""))[:256]
+                author["cwd"] = _decode_audit_value(fields.get("cwd", ""))[:256]
             elif fields.get("nametype") != "PARENT":
-                name = _text(fields.get("name", "")).rpartition("/")[2]
-                _remember(self._files, (name, fields.get("inode", "")), (int(seconds), author))
+                name = _decode_audit_value(fields.get("name", "")).rpartition("/")[2]
+                _put_bounded(self._files, (name, fields.get("inode", "")), (int(seconds), author))
 
-    def _author(self, fields: dict[str, str]) -> dict[str, str | int]:
+    def _parse_author(self, fields: dict[str, str]) -> dict[str, str | int]:
         uid, gid, effective, login, pid, parent = (int(fields[name]) for name in _NUMBERS)
         return {
             "user_id": str(uid),
@@ -103,15 +104,15 @@ class ChangeAuthors:
             "effective_name": self._user(effective),
             "process_id": pid,
             "ppid": parent,
-            "process_name": _text(fields.get("exe", ""))[:256],
+            "process_name": _decode_audit_value(fields.get("exe", ""))[:256],
             **({} if login == _NO_LOGIN else {"audit_uid": str(login), "audit_name": self._user(login)}),
         }
 
     def take(self, path: str, inode: str, unix_time: int) -> dict[str, str | int] | None:
         """The member `audit` for one change of this file; None when audit told nothing."""
         names = (path.rpartition("/")[2], "(null)")  # calls such as fchmod have no name
-        found = [each for name in names if (each := self._files.pop((name, inode), None))]
-        seconds, author = max(found, key=lambda each: each[0], default=(0, None))
+        records = [record for name in names if (record := self._files.pop((name, inode), None))]
+        seconds, author = max(records, key=lambda record: record[0], default=(0, None))
         return author if unix_time - seconds <= MAX_AGE_S else None
 
 
@@ -128,7 +129,7 @@ class AuditFollower:
 
     async def add_rule(self, path: str) -> None:
         """Have changes at and below `path` recorded. Each scan repeats this, because a restart of auditd drops rules."""
-        if not (fault := await _auditctl("-w", path)):
+        if not (fault := await _run_auditctl("-w", path)):
             self._ruled.add(path)
         elif "Rule exists" not in fault:
             self._warn(f"Changes in '{path}' may lack their author, because auditctl failed: {fault}")
@@ -136,7 +137,7 @@ class AuditFollower:
     async def remove_rules(self) -> None:
         """Remove the rules that this object added."""
         while self._ruled:
-            if fault := await _auditctl("-W", path := self._ruled.pop()):
+            if fault := await _run_auditctl("-W", path := self._ruled.pop()):
                 self._warn(f"The audit rule for '{path}' was not removed: {fault}")
 
     async def catch_up(self) -> None:
@@ -151,9 +152,9 @@ class AuditFollower:
         was_rotated = rotated.exists() and rotated.stat().st_ino == self._position[0]
         for path in [rotated, AUDIT_LOG] if was_rotated else [AUDIT_LOG]:
             with open_regular(path) as file:
-                self._read(file)
+                self._read_new_records(file)
 
-    def _read(self, file: BinaryIO) -> None:
+    def _read_new_records(self, file: BinaryIO) -> None:
         status, (inode, offset) = os.fstat(file.fileno()), self._position
         if inode != status.st_ino or offset > status.st_size:
             offset = 0
@@ -168,7 +169,7 @@ class AuditFollower:
             self.authors.feed(line)
 
 
-async def _auditctl(option: str, path: str) -> str:
+async def _run_auditctl(option: str, path: str) -> str:
     """The reason of a failure; empty after a success."""
     stage = CommandStage(("auditctl", option, path, "-p", "wa", "-k", AUDIT_KEY), joins_errors=True)
     try:

@@ -80,15 +80,15 @@ class WatchedFileTable(ScannedTable):
         old = self.rows.get(path)
         data: dict[str, object] = {"path": path, "timestamp": unix_time, "version": 2}
         if found is None:
-            self._swap_copy(path, None)
+            self._replace_copy(path, None)
             return data | {"type": "deleted", "attributes": self.remove(path).attributes} if old else None
         row = file_row(found.attributes, unix_time)
         if old is not None and old.checksum == row.checksum:
             if path not in self._copies:  # the row comes from the saved baseline
-                self._swap_copy(path, found.content)
+                self._replace_copy(path, found.content)
             return None
         self.put(path, row)
-        copy = self._swap_copy(path, found.content)
+        copy = self._replace_copy(path, found.content)
         data["attributes"] = {**found.attributes, "type": "file", "checksum": row.checksum}
         if old is None:
             return data | {"type": "added"}
@@ -109,7 +109,7 @@ class WatchedFileTable(ScannedTable):
         """False when further files get no diff."""
         return self._copies_bytes < MAX_COPIES_BYTES
 
-    def _swap_copy(self, path: str, content: bytes | None) -> bytes | None:
+    def _replace_copy(self, path: str, content: bytes | None) -> bytes | None:
         old = self._copies.pop(path, b"")
         self._copies_bytes -= len(old)
         if content is not None and self.has_room_for_copies:
@@ -130,7 +130,9 @@ def normal_diff(before: bytes, after: bytes) -> str:
     hunks = [(0, len(old), 0, len(new))]
     if max(len(old), len(new)) <= MAX_COMPARED_LINES:
         hunks = [
-            each[1:] for each in difflib.SequenceMatcher(None, old, new).get_opcodes() if each[0] != "equal"
+            opcode[1:]
+            for opcode in difflib.SequenceMatcher(None, old, new).get_opcodes()
+            if opcode[0] != "equal"
         ]
 
     def span(begin: int, end: int) -> bytes:

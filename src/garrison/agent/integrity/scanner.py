@@ -26,7 +26,7 @@ from garrison.agent.integrity.changes import (
 )
 from garrison.agent.integrity.watched_paths import MAX_HASHED_BYTES, WalkStep, WatchedPaths
 from garrison.agent.states.scan_module import RESTART_SCAN, ScanDependencies, ScanModule
-from garrison.agent.states.table import ScannedRow, decode_reply, valid_text
+from garrison.agent.states.table import ScannedRow, decode_reply, escape_invalid_utf8
 from garrison.config.sections.scans import SyscheckConfig
 from garrison.core.errors import StoreError
 from garrison.core.tasks import run_all
@@ -85,9 +85,9 @@ class IntegrityScanner(ScanModule):
         self.wake()
 
     async def _scan_forever(self) -> None:
-        for each in self._config.directories:
-            if not each.path.startswith("/"):
-                self._warn(f"The path '{each.path}' is not absolute and is not watched.")
+        for directory in self._config.directories:
+            if not directory.path.startswith("/"):
+                self._warn(f"The path '{directory.path}' is not absolute and is not watched.")
         waits = not (self._config.scan_on_start or self._has_baseline.is_set())
         self._due = self._deps.clock.monotonic() + (self._config.frequency_s if waits else 0)
         await self._load_baseline()
@@ -95,15 +95,15 @@ class IntegrityScanner(ScanModule):
             stack.callback(lambda: self._save(self._unsaved))
             stack.push_async_callback(self._audit.remove_rules)
             self._inotify = None
-            if any(each.realtime or each.whodata for each in self._config.directories):
+            if any(directory.realtime or directory.whodata for directory in self._config.directories):
                 try:
                     self._inotify = stack.enter_context(Inotify())
                 except OSError as error:
                     self._warn(f"Only scans find changes, because inotify is not available: {error}")
             await run_all(
                 self._examine_forever(),
-                self._mark_forever(),
-                self._check_forever(),
+                self._mark_changes_forever(),
+                self._check_sync_forever(),
                 self._save_forever(),
                 name="syscheck",
             )
@@ -147,7 +147,7 @@ class IntegrityScanner(ScanModule):
         else:
             self._unsaved = {key: row for key, row in self._unsaved.items() if key not in rows}
 
-    def _is_news(self, key: str, old: ScannedRow | None) -> bool:
+    def _is_host_change(self, key: str, old: ScannedRow | None) -> bool:
         """True when the new state of `key` is a change of the host, and not one of the options."""
         former, row = self._former, self._table.rows.get(key)
         if self._has_baseline.is_set():
@@ -163,7 +163,7 @@ class IntegrityScanner(ScanModule):
 
     # Notifications
 
-    def _watch(self, folder: str) -> None:
+    def _watch_folder(self, folder: str) -> None:
         """Have inotify report changes in `folder`. The thread of the walk calls this."""
         try:
             if self._inotify is not None:  # a folder that was moved keeps its watch, with the old path
@@ -173,7 +173,7 @@ class IntegrityScanner(ScanModule):
         except OSError as error:
             self._watch_fault = self._watch_fault or str(error)
 
-    async def _mark_forever(self) -> None:
+    async def _mark_changes_forever(self) -> None:
         while self._inotify is not None:
             event = await self._inotify.get()
             if Mask.Q_OVERFLOW in event.mask or len(self._marked) >= MAX_MARKED:
@@ -203,7 +203,7 @@ class IntegrityScanner(ScanModule):
         is_first = not self._has_baseline.is_set() and self._former is None
         if not is_first:  # the first scan must not wait for a manager
             await self._send([started])
-        self._paths = await asyncio.to_thread(WatchedPaths, self._config, self._watch)
+        self._paths = await asyncio.to_thread(WatchedPaths, self._config, self._watch_folder)
         for pattern in self._paths.too_broad:
             self._warn(
                 f"The wildcards of '{pattern}' match too many paths. These paths are not watched.",
@@ -229,7 +229,7 @@ class IntegrityScanner(ScanModule):
         tops, self._marked = self._marked, set()
         await self._deps.clock.sleep(SETTLE_S)
         self._marked -= tops
-        known = {key for path in tops for key in self._table.keys_below(valid_text(path))}
+        known = {key for path in tops for key in self._table.keys_below(escape_invalid_utf8(path))}
         inner = {root for root in self._paths.roots if not tops.isdisjoint(map(str, Path(root).parents))}
         await self._walk(list(tops | inner), known, "realtime")
 
@@ -238,29 +238,29 @@ class IntegrityScanner(ScanModule):
         steps = self._paths.walk(tops)
         while True:
             batch = await asyncio.to_thread(_next_batch, steps)
-            if any(each.whodata for each in self._config.directories):
+            if any(directory.whodata for directory in self._config.directories):
                 await self._audit.catch_up()
-            for path, found in batch:
-                key = valid_text(path)
-                if isinstance(found, OSError):
-                    self._warn(f"'{key}' cannot be read and keeps its last state: {found.strerror}")
+            for path, examined in batch:
+                key = escape_invalid_utf8(path)
+                if isinstance(examined, OSError):
+                    self._warn(f"'{key}' cannot be read and keeps its last state: {examined.strerror}")
                     unseen.difference_update(self._table.keys_below(key))
-                elif found is not None:
+                elif examined is not None:
                     unseen.discard(key)
                     self._unseen.discard(key)
-                    await self._record(key, found, mode)
+                    await self._record_file_state(key, examined, mode)
             if not batch:
                 break
             if mode == "scheduled":
                 await self._examine_marked()
         for key in sorted(unseen):
-            await self._record(key, None, mode)
+            await self._record_file_state(key, None, mode)
         if self._watch_fault:
             self._warn(
                 f"Only scans find changes in some folders (see fs.inotify.max_user_watches): {self._watch_fault}"
             )
 
-    async def _record(self, key: str, found: ExaminedFile | None, mode: str) -> None:
+    async def _record_file_state(self, key: str, found: ExaminedFile | None, mode: str) -> None:
         table, now = self._table, self._unix_time()
         old = table.rows.get(key)
         if found is not None and old is None and 0 < self._config.file_limit <= len(table.rows):
@@ -275,7 +275,7 @@ class IntegrityScanner(ScanModule):
             self._warn(f"'{key}' has no hashes, because it is larger than {MAX_HASHED_BYTES >> 20} MiB.")
         if (data := table.change(key, found, now)) is None:
             return
-        if self._is_news(key, old):
+        if self._is_host_change(key, old):
             await self._report(key, data, table.rows.get(key, old), mode)
         self._unsaved[key] = table.rows.get(key)
         self._has_unsaved.set()
@@ -295,7 +295,7 @@ class IntegrityScanner(ScanModule):
 
     # Synchronization
 
-    async def _check_forever(self) -> None:
+    async def _check_sync_forever(self) -> None:
         await self._has_baseline.wait()
         while self._config.sync_interval_s:
             await self._orders.join()  # a new check would ask again for the rows that still wait

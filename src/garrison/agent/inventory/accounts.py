@@ -13,8 +13,8 @@ from pathlib import Path
 import psutil
 
 from garrison.agent.inventory.tables import UNKNOWN, Columns
-from garrison.agent.states.untrusted_files import optional_text, required_text
-from garrison.config.sections.reading import whole
+from garrison.agent.states.untrusted_files import read_optional_text, read_required_text
+from garrison.config.sections.reading import parse_whole_number
 
 _AGING = (
     "min_days_between_changes max_days_between_changes warning_days_before_expiration inactive_days".split()
@@ -22,28 +22,34 @@ _AGING = (
 _SUDO_GROUPS = {"sudo", "wheel", "admin"}
 
 
-def _entries(text: str, width: int) -> list[list[str]]:
+def _parse_entries(text: str, width: int) -> list[list[str]]:
     lines = (line.split(":") for line in text.split("\n") if line[:1] not in "#+-:")
     return [fields for fields in lines if len(fields) == width]
 
 
-def account_entries(root: Path) -> list[list[str]]:
+def read_passwd_entries(root: Path) -> list[list[str]]:
     """The seven fields of each valid line of etc/passwd. Raises `OSError`."""
     return [
-        each for each in _entries(required_text(root / "etc/passwd"), 7) if None not in map(whole, each[2:4])
+        entry
+        for entry in _parse_entries(read_required_text(root / "etc/passwd"), 7)
+        if None not in map(parse_whole_number, entry[2:4])
     ]
 
 
-def _group_entries(root: Path) -> list[list[str]]:
-    return [each for each in _entries(required_text(root / "etc/group"), 4) if whole(each[2]) is not None]
+def _read_group_entries(root: Path) -> list[list[str]]:
+    return [
+        entry
+        for entry in _parse_entries(read_required_text(root / "etc/group"), 4)
+        if parse_whole_number(entry[2]) is not None
+    ]
 
 
 def read_groups(root: Path) -> Iterator[Columns]:
     """The rows of the table `groups`. Members include the users who have the group as their primary one."""
     primary = defaultdict(list)
-    for entry in account_entries(root):
+    for entry in read_passwd_entries(root):
         primary[entry[3]].append(entry[0])
-    for name, _, number, members in _group_entries(root):
+    for name, _, number, members in _read_group_entries(root):
         yield {
             "group_name": name,
             "group_id": int(number),
@@ -61,9 +67,9 @@ def read_users(root: Path) -> Iterator[Columns]:
     for group in read_groups(root):
         for member in str(group["group_users"]).split(":"):
             groups[member].append(str(group["group_name"]))
-    shadow = {each[0]: each for each in _entries(optional_text(root / "etc/shadow"), 9)}
-    sessions = {each.name: each for each in sorted(psutil.users(), key=lambda each: each.started)}
-    for name, _, uid, gid, full_name, home, shell in account_entries(root):
+    shadow = {record[0]: record for record in _parse_entries(read_optional_text(root / "etc/shadow"), 9)}
+    sessions = {record.name: record for record in sorted(psutil.users(), key=lambda record: record.started)}
+    for name, _, uid, gid, full_name, home, shell in read_passwd_entries(root):
         row: Columns = {
             "user_name": name,
             "user_id": int(uid),
@@ -87,12 +93,14 @@ def read_users(root: Path) -> Iterator[Columns]:
                 "process_pid": session.pid or 0,
                 "user_last_login": int(session.started),
             }
-        yield row | (_password(shadow[name]) if name in shadow else {})
+        yield row | (_password_columns(shadow[name]) if name in shadow else {})
 
 
-def _password(entry: list[str]) -> Columns:
+def _password_columns(entry: list[str]) -> Columns:
     secret = entry[1]
-    changed, *aging, expires = (-1 if (days := whole(text)) is None else days for text in entry[2:8])
+    changed, *aging, expires = (
+        -1 if (days := parse_whole_number(text)) is None else days for text in entry[2:8]
+    )
     parts = secret.lstrip("!").split("$")
     return {
         "user_password_status": "empty" if not secret else "locked" if secret[0] in "!*" else "active",

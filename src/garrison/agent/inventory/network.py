@@ -16,8 +16,8 @@ from pathlib import Path
 import psutil
 
 from garrison.agent.inventory.tables import UNKNOWN, Columns
-from garrison.agent.states.untrusted_files import optional_text
-from garrison.config.sections.reading import whole
+from garrison.agent.states.untrusted_files import read_optional_text
+from garrison.config.sections.reading import parse_whole_number
 
 _TCP_STATES = dict(
     enumerate(
@@ -35,35 +35,38 @@ def read_interfaces() -> Iterator[Columns]:
         folder = Path("/sys/class/net", name)
         yield {
             "name": name,
-            "type": _LINK_TYPES.get(optional_text(folder / "type"), UNKNOWN),
-            "state": optional_text(folder / "operstate"),
-            "mac": optional_text(folder / "address"),
-            "mtu": whole(optional_text(folder / "mtu")) or 0,
-            **{each: whole(optional_text(folder / "statistics" / each)) or 0 for each in _COUNTERS},
+            "type": _LINK_TYPES.get(read_optional_text(folder / "type"), UNKNOWN),
+            "state": read_optional_text(folder / "operstate"),
+            "mac": read_optional_text(folder / "address"),
+            "mtu": parse_whole_number(read_optional_text(folder / "mtu")) or 0,
+            **{
+                counter: parse_whole_number(read_optional_text(folder / "statistics" / counter)) or 0
+                for counter in _COUNTERS
+            },
         }
 
 
 def read_addresses() -> Iterator[Columns]:
     """The rows of the table `network_address`."""
     for name, addresses in psutil.net_if_addrs().items():
-        for each in addresses:
-            if name != "lo" and each.family in (socket.AF_INET, socket.AF_INET6):
+        for address in addresses:
+            if name != "lo" and address.family in (socket.AF_INET, socket.AF_INET6):
                 yield {
                     "iface": name,
-                    "proto": int(each.family == socket.AF_INET6),
-                    "address": each.address.partition("%")[0],
-                    "netmask": each.netmask or "",
-                    "broadcast": each.broadcast or "",
+                    "proto": int(address.family == socket.AF_INET6),
+                    "address": address.address.partition("%")[0],
+                    "netmask": address.netmask or "",
+                    "broadcast": address.broadcast or "",
                 }
 
 
 def read_protocols() -> Iterator[Columns]:
     """The rows of the table `network_protocol`, with the default routes. The kernel does not know of DHCP."""
     routes: dict[tuple[object, object], tuple[str, str]] = {}
-    for fields in _lines("route"):
+    for fields in _read_kernel_table("route"):
         if fields[1] == fields[7] == "00000000":
-            routes.setdefault((fields[0], 0), (_address(fields[2]), fields[6]))
-    for fields in _lines("ipv6_route"):
+            routes.setdefault((fields[0], 0), (_parse_kernel_address(fields[2]), fields[6]))
+    for fields in _read_kernel_table("ipv6_route"):
         if fields[1] == "00":
             routes.setdefault(
                 (fields[-1], 1), (str(ip_address(bytes.fromhex(fields[4]))), str(int(fields[5], 16)))
@@ -76,29 +79,29 @@ def read_protocols() -> Iterator[Columns]:
 
 def read_ports(*, has_connections: bool) -> Iterator[Columns]:
     """The rows of the table `ports`: sockets that wait for peers, and with `has_connections` all others too."""
-    owners = _socket_owners()
+    owners = _find_socket_owners()
     for protocol in ("tcp", "tcp6", "udp", "udp6"):
-        for fields in _lines(protocol):
+        for fields in _read_kernel_table(protocol):
             if fields[0] == "sl" or not (has_connections or fields[2].endswith(":0000")):
                 continue
             local, remote, queues = (fields[at].split(":") for at in (1, 2, 4))
             pid = owners.get(f"socket:[{fields[9]}]", 0)
             yield {
                 "protocol": protocol,
-                "local_ip": _address(local[0]),
+                "local_ip": _parse_kernel_address(local[0]),
                 "local_port": int(local[1], 16),
-                "remote_ip": _address(remote[0]),
+                "remote_ip": _parse_kernel_address(remote[0]),
                 "remote_port": int(remote[1], 16),
                 "tx_queue": int(queues[0], 16),
                 "rx_queue": int(queues[1], 16),
                 "inode": int(fields[9]),
                 "state": _TCP_STATES.get(int(fields[3], 16), UNKNOWN) if "tcp" in protocol else "",
                 "pid": pid,
-                "process": optional_text(f"/proc/{pid}/comm") or UNKNOWN,
+                "process": read_optional_text(f"/proc/{pid}/comm") or UNKNOWN,
             }
 
 
-def _lines(table: str) -> Iterator[list[str]]:
+def _read_kernel_table(table: str) -> Iterator[list[str]]:
     """The fields of each line of a table of the kernel; none on a host without that protocol."""
     with (
         contextlib.suppress(FileNotFoundError),
@@ -107,13 +110,13 @@ def _lines(table: str) -> Iterator[list[str]]:
         yield from map(str.split, file)
 
 
-def _address(digits: str) -> str:
+def _parse_kernel_address(digits: str) -> str:
     """The address that the kernel prints as words of 32 bits in the host's byte order."""
     packed = b"".join(struct.pack("=I", int(digits[at : at + 8], 16)) for at in range(0, len(digits), 8))
     return socket.inet_ntop(socket.AF_INET if len(packed) == 4 else socket.AF_INET6, packed)
 
 
-def _socket_owners() -> dict[str, int]:
+def _find_socket_owners() -> dict[str, int]:
     """The lowest pid that holds each socket. Processes may end meanwhile, and those of other users may be closed."""
     owners: dict[str, int] = {}
     for pid in psutil.pids():

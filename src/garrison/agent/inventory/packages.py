@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from garrison.agent.inventory.tables import UNKNOWN, Columns
-from garrison.config.sections.reading import whole
+from garrison.config.sections.reading import parse_whole_number
 
 _RPM_TAGS = "NAME EPOCHNUM VERSION RELEASE ARCH LONGSIZE INSTALLTIME VENDOR GROUP SOURCERPM SUMMARY".split()
 RPM_QUERY_FORMAT = "\x1f".join(f"%{{{tag}}}" for tag in _RPM_TAGS) + "\x1e"
@@ -24,21 +24,21 @@ def package_row(kind: str, name: str, size_bytes: int, /, **texts: str | None) -
     return {**dict.fromkeys(_TEXTS, UNKNOWN), **known, "format": kind, "name": name, "size": size_bytes}
 
 
-def paragraphs(text: str, separator: str = ":") -> Iterator[dict[str, str]]:
+def parse_paragraphs(text: str, separator: str = ":") -> Iterator[dict[str, str]]:
     """The fields of each paragraph. A field keeps only its first line."""
     for paragraph in text.split("\n\n"):
         lines = (line.partition(separator) for line in paragraph.split("\n") if line[:1] not in " \t")
         yield {name: value.strip() for name, _, value in lines}
 
 
-def dpkg_packages(status: str) -> Iterator[Columns]:
+def parse_dpkg_packages(status: str) -> Iterator[Columns]:
     """The packages in dpkg's status file whose files are on the disk, also in the middle of an upgrade."""
-    for fields in paragraphs(status):
+    for fields in parse_paragraphs(status):
         if "Package" in fields and not fields.get("Status", "").endswith(("not-installed", "config-files")):
             yield package_row(
                 "deb",
                 fields["Package"],
-                1024 * (whole(fields.get("Installed-Size", "")) or 0),
+                1024 * (parse_whole_number(fields.get("Installed-Size", "")) or 0),
                 version=fields.get("Version"),
                 architecture=fields.get("Architecture"),
                 source=fields.get("Source"),
@@ -50,14 +50,14 @@ def dpkg_packages(status: str) -> Iterator[Columns]:
             )
 
 
-def apk_packages(installed: str) -> Iterator[Columns]:
+def parse_apk_packages(installed: str) -> Iterator[Columns]:
     """The packages in apk's database."""
-    for fields in paragraphs(installed):
+    for fields in parse_paragraphs(installed):
         if "P" in fields:
             yield package_row(
                 "apk",
                 fields["P"],
-                whole(fields.get("I", "")) or 0,
+                parse_whole_number(fields.get("I", "")) or 0,
                 version=fields.get("V"),
                 architecture=fields.get("A"),
                 source=None if fields.get("o") == fields["P"] else fields.get("o"),
@@ -66,10 +66,10 @@ def apk_packages(installed: str) -> Iterator[Columns]:
             )
 
 
-def rpm_packages(output: str) -> Iterator[Columns]:
+def parse_rpm_packages(output: str) -> Iterator[Columns]:
     """The packages in the output for RPM_QUERY_FORMAT, without the signing keys that rpm lists among them."""
     for record in output.split("\x1e"):
-        values = ["" if each == "(none)" else each for each in record.split("\x1f", len(_RPM_TAGS) - 1)]
+        values = ["" if field == "(none)" else field for field in record.split("\x1f", len(_RPM_TAGS) - 1)]
         if len(values) < len(_RPM_TAGS) or values[0] == "gpg-pubkey":
             continue
         name, epoch, version, release, architecture, size, installed, vendor, group, file, summary = values
@@ -79,7 +79,7 @@ def rpm_packages(output: str) -> Iterator[Columns]:
         yield package_row(
             "rpm",
             name,
-            whole(size) or 0,
+            parse_whole_number(size) or 0,
             version=f"{epoch}:{version}-{release}".removeprefix("0:"),
             architecture=architecture,
             source=None if source == name else source,

@@ -12,8 +12,14 @@ from itertools import chain
 from pathlib import Path
 
 from garrison.agent.inventory import accounts, network, software, system
-from garrison.agent.inventory.packages import RPM_QUERY_FORMAT, rpm_packages
-from garrison.agent.inventory.tables import KEY_COLUMNS, Columns, ScannedInventoryTable, keyed_rows, scan_time
+from garrison.agent.inventory.packages import RPM_QUERY_FORMAT, parse_rpm_packages
+from garrison.agent.inventory.tables import (
+    KEY_COLUMNS,
+    Columns,
+    ScannedInventoryTable,
+    format_scan_time,
+    keyed_rows,
+)
 from garrison.agent.sources.command_source import run_pipeline
 from garrison.agent.sources.shared import CommandStage
 from garrison.agent.states.scan_module import ScanDependencies, ScanModule
@@ -44,50 +50,64 @@ class InventoryScanner(ScanModule):
         if not self._config.scan_on_start:
             await clock.sleep(self._config.interval_s)
         while True:
-            scanned = last = software.database_stamps(self._root)
+            scanned = last = software.database_mtimes(self._root)
             self._info("Starting evaluation.")
             await self._scan(*self._tables.values())
             self._info("Evaluation finished.")
             due = clock.monotonic() + self._config.interval_s
             while clock.monotonic() < due:
                 await clock.sleep(PACKAGES_POLL_S)
-                before, last = last, software.database_stamps(self._root)
+                before, last = last, software.database_mtimes(self._root)
                 if last == before != scanned:
                     scanned = last
                     await self._scan(self._tables["packages"])
 
     async def _scan(self, *tables: ScannedInventoryTable) -> None:
-        at, found = self._deps.clock.now(), []
+        at, scanned_tables = self._deps.clock.now(), []
         for table in tables:  # all are read first, so that ports and processes show the same moment
             try:
-                found.append(
-                    (table, await asyncio.to_thread(keyed_rows, table.name, await self._rows(table.name)))
+                scanned_tables.append(
+                    (
+                        table,
+                        await asyncio.to_thread(keyed_rows, table.name, await self._read_rows(table.name)),
+                    )
                 )
             except OSError as error:
                 self._warn(f"The table {table.name} cannot be read and keeps its rows: {error}", is_loss=True)
         while self._cuts:
             self._warn(self._cuts.pop(), is_loss=True)
-        for table, rows in found:
+        for table, rows in scanned_tables:
             await self._send(table.apply_scan(rows, at), self._config.max_eps)
         await self._send(
-            (each.check(self._unix_time()) for each in tables if each.is_scanned), self._config.max_eps
+            (
+                inventory_table.check(self._unix_time())
+                for inventory_table in tables
+                if inventory_table.is_scanned
+            ),
+            self._config.max_eps,
         )
 
-    async def _rows(self, name: str) -> Iterable[Columns]:
+    async def _read_rows(self, name: str) -> Iterable[Columns]:
         """The rows of a table. Files are read while the caller iterates, so the caller does that in a thread."""
         root = self._root
         if _PART_OF_TABLE.get(name, name) not in self._config.parts:
             return ()
         if name == "services":
             has_systemd = (root / "run/systemd/system").is_dir()
-            return system.systemd_services(await _output(*system.SHOW_SERVICES)) if has_systemd else ()
+            return (
+                system.parse_systemd_services(await _run_program(*system.SHOW_SERVICES))
+                if has_systemd
+                else ()
+            )
         if name == "packages":
             root.stat()  # a root that is gone is an error, not a host without packages
-            folder = software.rpm_database(root)
+            folder = software.find_rpm_database(root)
             listed = (
-                await _output("rpm", f"--dbpath={folder}", "-qa", "--qf", RPM_QUERY_FORMAT) if folder else ""
+                await _run_program("rpm", f"--dbpath={folder}", "-qa", "--qf", RPM_QUERY_FORMAT)
+                if folder
+                else ""
             )
-            return chain(software.read_packages(root, self._cuts.append), rpm_packages(listed))
+            return chain(software.read_packages(root, self._cuts.append), parse_rpm_packages(listed))
         readers: dict[str, Callable[[], Iterable[Columns]]] = {
             "hwinfo": system.read_hardware,
             "osinfo": lambda: system.read_release(root),
@@ -107,11 +127,11 @@ class InventoryScanner(ScanModule):
             self._warn("The manager sent an invalid reply to an integrity check.")
         elif table := self._tables.get(reply.component.removeprefix("syscollector_")):
             await self._send(
-                table.serve(reply, scan_time=scan_time(self._deps.clock.now())), self._config.max_eps
+                table.serve(reply, scan_time=format_scan_time(self._deps.clock.now())), self._config.max_eps
             )
 
 
-async def _output(*words: str) -> str:
+async def _run_program(*words: str) -> str:
     """The whole output of a program that succeeds. Raises `OSError`."""
     output, status = await run_pipeline([CommandStage(words)], max_bytes=software.MAX_DATABASE_BYTES)
     if status != 0:

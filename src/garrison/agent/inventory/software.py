@@ -16,10 +16,15 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from garrison.agent.inventory.accounts import account_entries
-from garrison.agent.inventory.packages import apk_packages, dpkg_packages, package_row, paragraphs
+from garrison.agent.inventory.accounts import read_passwd_entries
+from garrison.agent.inventory.packages import (
+    package_row,
+    parse_apk_packages,
+    parse_dpkg_packages,
+    parse_paragraphs,
+)
 from garrison.agent.inventory.tables import MAX_TEXT_CHARS, UNKNOWN, Columns
-from garrison.agent.states.untrusted_files import optional_text, read_regular, required_text
+from garrison.agent.states.untrusted_files import read_optional_text, read_regular, read_required_text
 
 T = TypeVar("T")
 OnCut = Callable[[str], None]
@@ -57,7 +62,7 @@ _CHROMIUM = (
 _FIREFOX = (".mozilla/firefox", ".config/mozilla/firefox", "snap/firefox/common/.mozilla/firefox")
 
 
-def database_stamps(root: Path) -> list[int]:
+def database_mtimes(root: Path) -> list[int]:
     """The modification times of the package managers' databases."""
     stamps = []
     for name in (_DPKG, _APK, *_RPM):
@@ -66,12 +71,12 @@ def database_stamps(root: Path) -> list[int]:
     return stamps
 
 
-def rpm_database(root: Path) -> Path | None:
+def find_rpm_database(root: Path) -> Path | None:
     """The folder of rpm's database, if the host has one."""
     return next(((root / name).parent for name in _RPM if (root / name).exists()), None)
 
 
-def _first(items: Iterator[T], limit: int, what: str, on_cut: OnCut) -> Iterator[T]:
+def _limit_items(items: Iterator[T], limit: int, what: str, on_cut: OnCut) -> Iterator[T]:
     yield from islice(items, limit)
     if next(items, None) is not None:
         on_cut(f"The inventory has only the first {limit} {what}.")
@@ -79,26 +84,26 @@ def _first(items: Iterator[T], limit: int, what: str, on_cut: OnCut) -> Iterator
 
 def read_packages(root: Path, on_cut: OnCut) -> Iterator[Columns]:
     """The packages of dpkg and apk, and those of Python and npm in their usual folders. Raises `OSError`."""
-    for name, decode in ((_DPKG, dpkg_packages), (_APK, apk_packages)):
+    for name, decode in ((_DPKG, parse_dpkg_packages), (_APK, parse_apk_packages)):
         if (root / name).exists():
-            yield from decode(required_text(root / name, MAX_DATABASE_BYTES))
-    yield from _language_packages(root, _matching(root, *_LIBRARIES))
-    for home in _matching(root, "root", "home/*"):
-        yield from _first(
-            _language_packages(root, _matching(home, *_USER_LIBRARIES)),
+            yield from decode(read_required_text(root / name, MAX_DATABASE_BYTES))
+    yield from _read_language_packages(root, _glob_paths(root, *_LIBRARIES))
+    for home in _glob_paths(root, "root", "home/*"):
+        yield from _limit_items(
+            _read_language_packages(root, _glob_paths(home, *_USER_LIBRARIES)),
             MAX_USER_PACKAGES,
             f"packages of {home}",
             on_cut,
         )
 
 
-def _language_packages(root: Path, folders: Iterator[Path]) -> Iterator[Columns]:
+def _read_language_packages(root: Path, folders: Iterator[Path]) -> Iterator[Columns]:
     """The packages of Python and npm, without the Python packages that dpkg has reported already."""
     for folder in filterfalse(os.path.islink, folders):
-        for path in _matching(folder, *_PYTHON):
+        for path in _glob_paths(folder, *_PYTHON):
             if path.is_relative_to(root / "usr/lib/python3/dist-packages"):
                 continue
-            fields = next(paragraphs(optional_text(path).replace("\r", "")))
+            fields = next(parse_paragraphs(read_optional_text(path).replace("\r", "")))
             if fields.get("Name") and fields.get("Version"):
                 texts = {
                     "version": fields["Version"],
@@ -106,21 +111,24 @@ def _language_packages(root: Path, folders: Iterator[Path]) -> Iterator[Columns]
                     "vendor": fields.get("Author"),
                 }
                 yield package_row("pypi", fields["Name"], 0, location=f"/{path.relative_to(root)}", **texts)
-        for path in _matching(folder, *_NPM):
-            found = _json(path)[0]
-            if _text(found, "name") and _text(found, "version"):
-                texts = {"version": _text(found, "version"), "description": _text(found, "description")}
+        for path in _glob_paths(folder, *_NPM):
+            manifest = _read_json_object(path)[0]
+            if _member_text(manifest, "name") and _member_text(manifest, "version"):
+                texts = {
+                    "version": _member_text(manifest, "version"),
+                    "description": _member_text(manifest, "description"),
+                }
                 yield package_row(
-                    "npm", _text(found, "name"), 0, location=f"/{path.relative_to(root)}", **texts
+                    "npm", _member_text(manifest, "name"), 0, location=f"/{path.relative_to(root)}", **texts
                 )
 
 
 def read_browser_extensions(root: Path, on_cut: OnCut) -> Iterator[Columns]:
     """The extensions of Firefox and of Chromium's family for each local user. Broken files are skipped."""
-    for entry in account_entries(root):
+    for entry in read_passwd_entries(root):
         home = root / entry[5].lstrip("/")
-        for profile, row in _first(
-            chain(_chromium(home, on_cut), _firefox(home, on_cut)),
+        for profile, row in _limit_items(
+            chain(_read_chromium_extensions(home, on_cut), _read_firefox_extensions(home, on_cut)),
             MAX_EXTENSIONS,
             f"extensions of {home}",
             on_cut,
@@ -133,73 +141,74 @@ def read_browser_extensions(root: Path, on_cut: OnCut) -> Iterator[Columns]:
             }
 
 
-def _chromium(home: Path, on_cut: OnCut) -> Iterator[tuple[Path, Columns]]:
+def _read_chromium_extensions(home: Path, on_cut: OnCut) -> Iterator[tuple[Path, Columns]]:
     for browser, folder in _CHROMIUM:
-        for path in _first(
-            _matching(home / folder, "*/Extensions/*/*/manifest.json"),
+        for path in _limit_items(
+            _glob_paths(home / folder, "*/Extensions/*/*/manifest.json"),
             MAX_EXTENSIONS,
             f"extensions of {home}",
             on_cut,
         ):
-            manifest, content = _json(path)
+            manifest, content = _read_json_object(path)
             row: Columns = {
                 "browser_name": browser,
                 "package_id": path.parents[1].name,
-                "package_name": _translated(manifest, "name", path.parent),
-                "package_description": _translated(manifest, "description", path.parent),
-                "package_version": _text(manifest, "version"),
-                "package_vendor": _text(manifest, "author") or UNKNOWN,
+                "package_name": _localize_member(manifest, "name", path.parent),
+                "package_description": _localize_member(manifest, "description", path.parent),
+                "package_version": _member_text(manifest, "version"),
+                "package_vendor": _member_text(manifest, "author") or UNKNOWN,
                 "package_path": str(path.parent),
-                "package_reference": _text(manifest, "update_url"),
-                "package_permissions": _text(manifest, "permissions"),
+                "package_reference": _member_text(manifest, "update_url"),
+                "package_permissions": _member_text(manifest, "permissions"),
                 "file_hash_sha256": hashlib.sha256(content).hexdigest(),
             }
             if row["package_name"]:
                 yield path.parents[3], row
 
 
-def _translated(manifest: dict[str, Any], member: str, folder: Path) -> str:
+def _localize_member(manifest: dict[str, Any], member: str, folder: Path) -> str:
     """A text of the manifest; `__MSG_key__` refers to the messages of the default locale."""
-    text, locale = _text(manifest, member), _text(manifest, "default_locale")
+    text, locale = _member_text(manifest, member), _member_text(manifest, "default_locale")
     if not text.startswith("__MSG_") or not locale.isidentifier():
         return text
     messages = {
-        key.lower(): value for key, value in _json(folder / "_locales" / locale / "messages.json")[0].items()
+        key.lower(): value
+        for key, value in _read_json_object(folder / "_locales" / locale / "messages.json")[0].items()
     }
-    return _text(messages, text[6:-2].lower(), "message") or text
+    return _member_text(messages, text[6:-2].lower(), "message") or text
 
 
-def _firefox(home: Path, on_cut: OnCut) -> Iterator[tuple[Path, Columns]]:
-    for path in _first(
-        _matching(home, *(f"{each}/*/extensions.json" for each in _FIREFOX)),
+def _read_firefox_extensions(home: Path, on_cut: OnCut) -> Iterator[tuple[Path, Columns]]:
+    for path in _limit_items(
+        _glob_paths(home, *(f"{profiles_folder}/*/extensions.json" for profiles_folder in _FIREFOX)),
         MAX_EXTENSIONS,
         f"profiles of {home}",
         on_cut,
     ):
-        addons = _json(path)[0].get("addons")
+        addons = _read_json_object(path)[0].get("addons")
         for addon in addons if isinstance(addons, list) else ():
-            if name := _text(addon, "defaultLocale", "name"):
+            if name := _member_text(addon, "defaultLocale", "name"):
                 row: Columns = {
                     "browser_name": "firefox",
-                    "package_id": _text(addon, "id"),
+                    "package_id": _member_text(addon, "id"),
                     "package_name": name,
-                    "package_description": _text(addon, "defaultLocale", "description"),
-                    "package_version": _text(addon, "version"),
-                    "package_vendor": _text(addon, "defaultLocale", "creator") or UNKNOWN,
-                    "package_path": _text(addon, "path"),
-                    "package_reference": _text(addon, "sourceURI"),
-                    "package_permissions": _text(addon, "userPermissions", "permissions"),
-                    "package_type": _text(addon, "type"),
+                    "package_description": _member_text(addon, "defaultLocale", "description"),
+                    "package_version": _member_text(addon, "version"),
+                    "package_vendor": _member_text(addon, "defaultLocale", "creator") or UNKNOWN,
+                    "package_path": _member_text(addon, "path"),
+                    "package_reference": _member_text(addon, "sourceURI"),
+                    "package_permissions": _member_text(addon, "userPermissions", "permissions"),
+                    "package_type": _member_text(addon, "type"),
                     "package_enabled": int(addon.get("active") is True),
                 }
                 yield path.parent, row
 
 
-def _matching(folder: Path, *patterns: str) -> Iterator[Path]:
+def _glob_paths(folder: Path, *patterns: str) -> Iterator[Path]:
     return (folder / name for pattern in patterns for name in glob.iglob(pattern, root_dir=folder))
 
 
-def _json(path: Path) -> tuple[dict[str, Any], bytes]:
+def _read_json_object(path: Path) -> tuple[dict[str, Any], bytes]:
     """The object in a file, and the file's bytes; both are empty for anything else."""
     try:
         content = read_regular(path)
@@ -208,10 +217,10 @@ def _json(path: Path) -> tuple[dict[str, Any], bytes]:
         return {}, b""
 
 
-def _text(value: object, *members: str) -> str:
+def _member_text(value: object, *members: str) -> str:
     """The text, or the joined list of texts, below `members`; empty for any other shape."""
     for member in members:
         value = value.get(member) if isinstance(value, dict) else None
     if isinstance(value, list):
-        value = ", ".join(each for each in value if isinstance(each, str))
+        value = ", ".join(element for element in value if isinstance(element, str))
     return value[: MAX_TEXT_CHARS // 8] if isinstance(value, str) else ""  # a row has up to nine such texts

@@ -18,10 +18,10 @@ from pathlib import Path
 import psutil
 
 from garrison.agent.identity import decode_os_release, os_release_values
-from garrison.agent.inventory.packages import paragraphs
+from garrison.agent.inventory.packages import parse_paragraphs
 from garrison.agent.inventory.tables import MAX_TEXT_CHARS, UNKNOWN, Columns
-from garrison.agent.states.untrusted_files import optional_text, required_text
-from garrison.config.sections.reading import whole
+from garrison.agent.states.untrusted_files import read_optional_text, read_required_text
+from garrison.config.sections.reading import parse_whole_number
 
 _STAT_FIELDS = {
     "ppid": 4,
@@ -63,16 +63,16 @@ class OwnerNames:
     """Names of users and groups, looked up once for each scan. An id without a name stays a number."""
 
     def __init__(self) -> None:
-        self.user, self.group = cache(self._user), cache(self._group)
+        self.user, self.group = cache(self._look_up_user), cache(self._look_up_group)
 
     @staticmethod
-    def _user(uid: int) -> str:
+    def _look_up_user(uid: int) -> str:
         with contextlib.suppress(KeyError, OverflowError):
             return pwd.getpwuid(uid).pw_name
         return str(uid)
 
     @staticmethod
-    def _group(gid: int) -> str:
+    def _look_up_group(gid: int) -> str:
         with contextlib.suppress(KeyError, OverflowError):
             return grp.getgrgid(gid).gr_name
         return str(gid)
@@ -80,13 +80,13 @@ class OwnerNames:
 
 def read_hardware() -> Iterator[Columns]:
     """The row of the table `hwinfo`."""
-    cpu = next(paragraphs(optional_text("/proc/cpuinfo").replace("\t", "")))
+    cpu = next(parse_paragraphs(read_optional_text("/proc/cpuinfo").replace("\t", "")))
     memory = psutil.virtual_memory()
     yield {
-        "board_serial": optional_text("/sys/class/dmi/id/board_serial") or UNKNOWN,
+        "board_serial": read_optional_text("/sys/class/dmi/id/board_serial") or UNKNOWN,
         "cpu_name": cpu.get("model name", UNKNOWN),
         "cpu_cores": os.cpu_count() or 0,
-        "cpu_mhz": float(whole(cpu.get("cpu MHz", "").partition(".")[0]) or 0),
+        "cpu_mhz": float(parse_whole_number(cpu.get("cpu MHz", "").partition(".")[0]) or 0),
         "ram_total": memory.total // 1024,
         "ram_free": memory.available // 1024,
         "ram_usage": round(memory.percent),
@@ -95,7 +95,7 @@ def read_hardware() -> Iterator[Columns]:
 
 def read_release(root: Path) -> Iterator[Columns]:
     """The row of the table `osinfo`."""
-    text = optional_text(root / "etc/os-release") or optional_text(root / "usr/lib/os-release")
+    text = read_optional_text(root / "etc/os-release") or read_optional_text(root / "usr/lib/os-release")
     values, distribution, kernel = os_release_values(text), decode_os_release(text), os.uname()
     yield {
         "os_name": values.get("NAME") or kernel.sysname,
@@ -105,7 +105,7 @@ def read_release(root: Path) -> Iterator[Columns]:
         **dict(
             zip(("os_major", "os_minor", "os_patch"), values.get("VERSION_ID", "").split("."), strict=False)
         ),
-        "hostname": (root != Path("/") and optional_text(root / "etc/hostname")) or kernel.nodename,
+        "hostname": (root != Path("/") and read_optional_text(root / "etc/hostname")) or kernel.nodename,
         "architecture": kernel.machine,
         "sysname": kernel.sysname,
         "release": kernel.release,
@@ -120,18 +120,18 @@ def read_processes() -> Iterator[Columns]:
         with contextlib.suppress(
             FileNotFoundError, ProcessLookupError, PermissionError
         ):  # it ended, or is hidden
-            yield _process(pid, names, booted)
+            yield _read_process(pid, names, booted)
 
 
-def _process(pid: int, names: OwnerNames, booted: int) -> Columns:
-    head, _, tail = required_text(f"/proc/{pid}/stat").rpartition(")")  # the name may hold parentheses
+def _read_process(pid: int, names: OwnerNames, booted: int) -> Columns:
+    head, _, tail = read_required_text(f"/proc/{pid}/stat").rpartition(")")  # the name may hold parentheses
     fields = dict(enumerate(tail.split(), 3))
-    status = next(paragraphs(required_text(f"/proc/{pid}/status")))
-    size, resident, share = map(int, required_text(f"/proc/{pid}/statm").split()[:3])
+    status = next(parse_paragraphs(read_required_text(f"/proc/{pid}/status")))
+    size, resident, share = map(int, read_required_text(f"/proc/{pid}/statm").split()[:3])
     with Path(f"/proc/{pid}/cmdline").open("rb") as file:
         command, *arguments = os.fsdecode(file.read(MAX_TEXT_CHARS)).rstrip("\0").split("\0")
-    users = (names.user(int(each)) for each in status["Uid"].split())
-    groups = (names.group(int(each)) for each in status["Gid"].split())
+    users = (names.user(int(uid)) for uid in status["Uid"].split())
+    groups = (names.group(int(gid)) for gid in status["Gid"].split())
     page_kib = os.sysconf("SC_PAGE_SIZE") // 1024
     return {
         "pid": str(pid),
@@ -151,9 +151,9 @@ def _process(pid: int, names: OwnerNames, booted: int) -> Columns:
     }
 
 
-def systemd_services(output: str) -> Iterator[Columns]:
+def parse_systemd_services(output: str) -> Iterator[Columns]:
     """The rows of the table `services` in the output of SHOW_SERVICES."""
-    for unit in paragraphs(output, "="):
+    for unit in parse_paragraphs(output, "="):
         if unit.get("Id") and unit.get("LoadState") != "not-found":
             name, program = (
                 unit["Id"].removesuffix(".service"),
@@ -162,7 +162,7 @@ def systemd_services(output: str) -> Iterator[Columns]:
             yield {
                 "service_id": name,
                 "service_name": name,
-                "process_pid": whole(unit.get("MainPID", "")) or 0,
+                "process_pid": parse_whole_number(unit.get("MainPID", "")) or 0,
                 "process_executable": program[1] if program else UNKNOWN,
                 **{column: unit.get(member) or UNKNOWN for member, column in _SERVICE_TEXTS.items()},
             }

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 
-from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, sha1_hex, valid_text
+from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, escape_invalid_utf8, sha1_hex
 
 Columns = dict[str, str | int | float]
 
@@ -40,12 +40,12 @@ KEY_COLUMNS = {
 """The tables in the order of their integrity checks. A key of several columns travels as their hash, `item_id`."""
 
 
-def scan_time(at: datetime) -> str:
+def format_scan_time(at: datetime) -> str:
     """The text for a moment in UTC."""
     return at.strftime("%Y/%m/%d %H:%M:%S")
 
 
-def _shortened(text: str) -> str:
+def _truncate_text(text: str) -> str:
     return text if len(text) <= MAX_TEXT_CHARS else text[: MAX_TEXT_CHARS - 3] + "..."
 
 
@@ -54,7 +54,7 @@ def keyed_rows(table: str, found: Iterable[Columns]) -> dict[str, ScannedRow]:
     rows = {}
     for raw in found:
         columns = {
-            name: _shortened(valid_text(value)) if isinstance(value, str) else value
+            name: _truncate_text(escape_invalid_utf8(value)) if isinstance(value, str) else value
             for name, value in raw.items()
         }
         sent = {name: value for name, value in columns.items() if value != ""}
@@ -79,13 +79,13 @@ class ScannedInventoryTable(ScannedTable):
             if (old := self.rows.get(key)) != row:
                 self.put(key, row)
                 if self.is_scanned:
-                    yield self._event("INSERTED" if old is None else "MODIFIED", row, at)
+                    yield self._encode_event("INSERTED" if old is None else "MODIFIED", row, at)
         for key in [key for key in self.rows if key not in rows]:
-            yield self._event("DELETED", self.remove(key), at)
+            yield self._encode_event("DELETED", self.remove(key), at)
         self.is_scanned = True
 
-    def _event(self, operation: str, row: ScannedRow, at: datetime) -> bytes:
-        data = row.attributes | {"scan_time": scan_time(at)}
+    def _encode_event(self, operation: str, row: ScannedRow, at: datetime) -> bytes:
+        data = row.attributes | {"scan_time": format_scan_time(at)}
         return b"d:syscollector:" + compact_json(
             {"data": data, "operation": operation, "type": f"dbsync_{self.name}"}
         )

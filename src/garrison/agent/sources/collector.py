@@ -24,7 +24,13 @@ from garrison.agent.sources.followed_file import FollowedFile, Owners, read_head
 from garrison.agent.sources.formats import COMMANDS, make_format
 from garrison.agent.sources.journald import JournaldFilter
 from garrison.agent.sources.journald_source import JournaldSource
-from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, LossReporter, SourceDependencies, pipeline
+from garrison.agent.sources.shared import (
+    LOGCOLLECTOR,
+    LineFilter,
+    LossReporter,
+    SourceDependencies,
+    parse_pipeline,
+)
 from garrison.agent.sources.tail import (
     HEAD_BYTES,
     MAX_FILES,
@@ -34,7 +40,7 @@ from garrison.agent.sources.tail import (
     expand_date,
     is_glob,
     is_text,
-    position,
+    make_position,
 )
 from garrison.config.model import LocalfileConfig
 from garrison.config.sections.default_logs import JOURNALD
@@ -124,7 +130,7 @@ class Collector:
             self._log("INFO", f"Monitoring {full} of command({config.frequency_s:g}): {config.command}")
             self._commands.append(source)
         self.journal.configure([config for config in self._localfiles if config.log_format == JOURNALD])
-        self._resume()
+        self._resume_files()
         self._rescan_at = float("-inf")
         self._rescan(self._deps.clock.monotonic())
         self._fresh, self._resumed, self._saved, self._former_patterns = set(), set(), {}, []
@@ -138,20 +144,24 @@ class Collector:
         """The patterns of the followed files. Save them after the positions."""
         return [_pattern_of(config) for config in self._file_sources()]
 
-    def _resume(self) -> None:
+    def _resume_files(self) -> None:
         """Continue the files of the last run, including those that no pattern finds any more.
 
         All saved files are opened first, so that a rotated file keeps its position under a name that matches too.
         """
         sources, former = self._file_sources(), self._former_patterns
-        wanted = dict(self._wanted()) if self._saved else {}
+        wanted = dict(self._find_configured_files()) if self._saved else {}
         if former is None:
-            former = [_pattern_of(one) for one in sources if any(_names(one, path) for path in self._saved)]
+            former = [
+                _pattern_of(one) for one in sources if any(_is_source_path(one, path) for path in self._saved)
+            ]
         self._resumed = {config for config in sources if _pattern_of(config) in former}
         follows = []
         for path in list(self._saved):
-            config = wanted.get(path) or next((one for one in self._resumed if _names(one, path)), None)
-            if config and not self._is_skipped(path, config) and (follow := self._add(path, config)):
+            config = wanted.get(path) or next(
+                (one for one in self._resumed if _is_source_path(one, path)), None
+            )
+            if config and not self._is_skipped(path, config) and (follow := self._add_file(path, config)):
                 follow.resume(self._saved.pop(path))
                 follows.append(follow)
         for follow in follows:
@@ -160,7 +170,7 @@ class Collector:
             written_at = max((one.written_at() for one in follows if one.config == config), default=0.0)
             for path in self._dated_files(config, written_at) if written_at else ():
                 if path not in self._follows and not self._is_skipped(path, config):
-                    self._follow(path, config)
+                    self._follow_file(path, config)
 
     def _dated_files(self, config: LocalfileConfig, since: float) -> list[str]:
         """The files that a pattern with a date named after the Unix time `since`, and that were written later."""
@@ -168,8 +178,8 @@ class Collector:
         if "%" not in (config.location or ""):
             return []
         for hours in range(min(MAX_MISSED_HOURS, int((now - since) // 3600) + 1), 0, -1):
-            patterns[_expanded(config, time.localtime(now - 3600 * hours))] = None
-        paths = (path for pattern in patterns for path in _matching(*pattern))
+            patterns[_expand_dates(config, time.localtime(now - 3600 * hours))] = None
+        paths = (path for pattern in patterns for path in _find_matching_files(*pattern))
         return [path for path in paths if (file := read_head(path)) and file[0].st_mtime > since]
 
     def _can_collect(self, config: LocalfileConfig) -> bool:
@@ -178,8 +188,8 @@ class Collector:
             return False
         try:
             LineFilter(config, self._deps.log)
-            for each in config.filters:
-                JournaldFilter(each)
+            for filter_config in config.filters:
+                JournaldFilter(filter_config)
             has_format = config.log_format in (*COMMANDS, JOURNALD) or make_format(config) is not None
         except ValueError as error:
             self._log(
@@ -188,7 +198,7 @@ class Collector:
             return False
         if config.log_format in COMMANDS:
             try:
-                pipeline(config.command or "")
+                parse_pipeline(config.command or "")
             except ValueError as error:
                 self._log("ERROR", f"Command '{where}' is not run, because {error}.")
                 return False
@@ -247,7 +257,7 @@ class Collector:
         if now < self._rescan_at:
             return
         began = time.perf_counter()
-        wanted = dict(self._wanted())
+        wanted = dict(self._find_configured_files())
         for path, follow in list(self._follows.items()):
             if path in wanted:
                 continue
@@ -257,7 +267,7 @@ class Collector:
         for path, config in wanted.items():
             if path not in self._follows:
                 if not self._is_skipped(path, config):
-                    self._follow(path, config)
+                    self._follow_file(path, config)
             elif self._follows[path].config != config:
                 self._follows[path].reconfigure(config)
         self._warn_without_sources(now)
@@ -271,15 +281,15 @@ class Collector:
         """
         if config.age_s is None and not config.ignore_binaries:
             return False
-        found = read_head(path)
-        if found is None:
+        status_and_head = read_head(path)
+        if status_and_head is None:
             return False
-        status, head = found
+        status, head = status_and_head
         is_old = (
             config.age_s is not None and self._deps.clock.now().timestamp() - status.st_mtime > config.age_s
         )
         if is_old and path not in self._skipped:
-            end = position(path, status.st_dev, status.st_ino, status.st_size, head[:HEAD_BYTES])
+            end = make_position(path, status.st_dev, status.st_ino, status.st_size, head[:HEAD_BYTES])
             self._skipped[path] = self._saved.pop(path, [end])
         return is_old or (config.ignore_binaries and not is_text(head))
 
@@ -296,7 +306,7 @@ class Collector:
         elif now - self._without_sources_since >= NO_SOURCE_AFTER_S:
             self._log_once("WARNING", NO_SOURCE)
 
-    def _add(self, path: str, config: LocalfileConfig) -> FollowedFile | None:
+    def _add_file(self, path: str, config: LocalfileConfig) -> FollowedFile | None:
         if len(self._follows) >= MAX_FILES:
             text = f"More than {MAX_FILES} files match the configuration. The others are not followed."
             self._losses.report_once(text)
@@ -306,17 +316,17 @@ class Collector:
         self._log("INFO", f"(1950): Analyzing file: '{path}'.")
         return follow
 
-    def _follow(self, path: str, config: LocalfileConfig) -> None:
-        if (follow := self._add(path, config)) is None:
+    def _follow_file(self, path: str, config: LocalfileConfig) -> None:
+        if (follow := self._add_file(path, config)) is None:
             return
         follow.resume(saved := self._skipped.pop(path, []))
         if saved or config in self._fresh:
             follow.begin(is_new_source=not saved and config not in self._resumed)
 
-    def _wanted(self) -> Iterator[tuple[str, LocalfileConfig]]:
+    def _find_configured_files(self) -> Iterator[tuple[str, LocalfileConfig]]:
         local_time = self._deps.clock.now().astimezone().timetuple()
         for config in self._file_sources():
-            for path in _matching(*_expanded(config, local_time)):
+            for path in _find_matching_files(*_expand_dates(config, local_time)):
                 yield path, config
 
     def positions(self) -> list[Position]:
@@ -335,7 +345,7 @@ class Collector:
         sources += [(c.name, c.events, c.bytes) for c in self._commands]
         if self.journal.is_running:
             sources.append((JOURNALD, self.journal.events, self.journal.bytes))
-        start, stamp = _stamp(self._started), _stamp(now)
+        start, stamp = _format_time(self._started), _format_time(now)
         total = [FileCount(location=name, events=events, bytes=size) for name, events, size in sources]
         last = [
             FileCount(
@@ -371,22 +381,22 @@ def _pattern_of(config: LocalfileConfig) -> FilePattern:
     return FilePattern(config.location or "", config.exclude or "")
 
 
-def _expanded(config: LocalfileConfig, local_time: time.struct_time) -> FilePattern:
+def _expand_dates(config: LocalfileConfig, local_time: time.struct_time) -> FilePattern:
     return FilePattern(*(expand_date(text, local_time) for text in _pattern_of(config)))
 
 
-def _matching(location: str, exclude: str) -> list[str]:
+def _find_matching_files(location: str, exclude: str) -> list[str]:
     """The files of a pattern, sorted. A name without wildcards counts even while its file is missing."""
     return (
         sorted(set(glob.glob(location)).difference(glob.glob(exclude))) if is_glob(location) else [location]
     )
 
 
-def _names(config: LocalfileConfig, path: str) -> bool:
+def _is_source_path(config: LocalfileConfig, path: str) -> bool:
     """True when `path` belongs to the source at some date."""
     location, exclude = _pattern_of(config)
     return could_match(location, path) and not (exclude and could_match(exclude, path))
 
 
-def _stamp(at: datetime) -> str:
+def _format_time(at: datetime) -> str:
     return at.astimezone().strftime("%Y-%m-%d %H:%M:%S")

@@ -20,7 +20,7 @@ from garrison.agent.sources.shared import (
     LineFilter,
     LossReporter,
     SourceDependencies,
-    pipeline,
+    parse_pipeline,
 )
 from garrison.config.model import LocalfileConfig
 from garrison.wire.event_line import WireEvent, encode_event
@@ -48,7 +48,7 @@ class CommandSource:
         self._deps = deps
         self._filter = LineFilter(config, deps.log)
         self._losses = LossReporter(deps.log)
-        self._stages = pipeline(config.command)
+        self._stages = parse_pipeline(config.command)
         self.due_at = float("-inf")
 
     async def run(self, now: float) -> None:

@@ -25,7 +25,7 @@ from garrison.agent.sources.tail import (
     is_continued_by,
     is_rotated_name,
     is_text,
-    position,
+    make_position,
     too_long_text,
 )
 from garrison.config.model import LocalfileConfig
@@ -114,7 +114,7 @@ class Generation:
             return self._position  # the spool asks for all files at each commit
         if len(self.head) < HEAD_BYTES:
             self.head = os.pread(self.descriptor, HEAD_BYTES, 0)
-        self._position = position(path, self.device, self.inode, self.sent_to, self.head, self.target)
+        self._position = make_position(path, self.device, self.inode, self.sent_to, self.head, self.target)
         return self._position
 
     def close(self) -> None:
@@ -145,10 +145,10 @@ class FollowedFile:
         for one in saved:
             if (one.device, one.inode) in self._owners:
                 continue
-            if (descriptor := self._find(one)) is None:
+            if (descriptor := self._open_saved_file(one)) is None:
                 descriptor = self._find_copy(one)
             if descriptor is not None:
-                self._append(Generation(descriptor, one.offset, self._format(), one.target), now)
+                self._add_generation(Generation(descriptor, one.offset, self._make_format(), one.target), now)
             else:
                 self._losses.report(
                     f"The lines of file '{self.path}' after byte {one.offset} are lost: "
@@ -159,29 +159,31 @@ class FollowedFile:
         """Open the present file. Only a new source with `only-future-events` starts at its end."""
         now = self._deps.clock.monotonic()
         self._open_unseen_rotations(now)
-        self._check(now, is_first=is_new_source)
+        self._check_rotation(now, is_first=is_new_source)
         self._skip_large_backlog()
 
     def reconfigure(self, config: LocalfileConfig) -> None:
         """Use another configuration from the next line on."""
         old, self.config = self.config, config
         self._filter = LineFilter(config, self._deps.log)
-        if _grouping(old) != _grouping(config):
+        if _grouping_options(old) != _grouping_options(config):
             for generation in self._generations:
-                generation.change_format(self._format())
+                generation.change_format(self._make_format())
 
-    def _target(self) -> str:
+    def _symlink_target(self) -> str:
         return os.path.realpath(self.path) if Path(self.path).is_symlink() else ""
 
-    def _places(self, former_target: str) -> list[Path]:
+    def _writer_paths(self, former_target: str) -> list[Path]:
         """The names under which the writer creates the file."""
-        return [Path(name) for name in dict.fromkeys((self.path, former_target, self._target())) if name]
+        return [
+            Path(name) for name in dict.fromkeys((self.path, former_target, self._symlink_target())) if name
+        ]
 
-    def _candidates(self, saved: Position) -> Iterator[Path]:
-        places = self._places(saved.target)
+    def _candidate_paths(self, saved: Position) -> Iterator[Path]:
+        places = self._writer_paths(saved.target)
         yield from places
         for place in places:
-            for entry in _entries(place.parent):
+            for entry in _list_folder(place.parent):
                 # An empty file has no first bytes to prove that its inode was not used again.
                 if entry.name.startswith(place.name) or (saved.head_bytes and entry.inode() == saved.inode):
                     yield Path(entry.path)
@@ -194,18 +196,18 @@ class FollowedFile:
         written_ns, unseen = os.fstat(newest.descriptor).st_mtime_ns, []
         if (present := read_head(self.path)) and present[0].st_ino == newest.inode:
             return
-        for place in self._places(newest.target):
-            for entry in _entries(place.parent):
+        for place in self._writer_paths(newest.target):
+            for entry in _list_folder(place.parent):
                 if is_rotated_name(entry.name, place.name) and (rotated := read_head(entry.path)):
                     status, head = rotated
                     if status.st_mtime_ns > written_ns and is_text(head):
                         unseen.append((status.st_mtime_ns, entry.path, (status.st_dev, status.st_ino)))
         for _, path, identity in sorted(unseen):
             if identity not in self._owners and (descriptor := _open_regular(Path(path))) is not None:
-                self._append(Generation(descriptor, 0, self._format(), newest.target), now)
+                self._add_generation(Generation(descriptor, 0, self._make_format(), newest.target), now)
 
-    def _find(self, saved: Position) -> int | None:
-        for candidate in self._candidates(saved):
+    def _open_saved_file(self, saved: Position) -> int | None:
+        for candidate in self._candidate_paths(saved):
             descriptor = _open_regular(candidate)
             if descriptor is None:
                 continue
@@ -221,8 +223,8 @@ class FollowedFile:
     def _find_copy(self, saved: Position) -> int | None:
         """Open the copy that a rotation made before it truncated the file; None unless exactly one file fits."""
         copies = []
-        for place in self._places(saved.target) if saved.head_bytes else ():
-            for entry in _entries(place.parent):
+        for place in self._writer_paths(saved.target) if saved.head_bytes else ():
+            for entry in _list_folder(place.parent):
                 if is_rotated_name(entry.name, place.name) and (rotated := read_head(entry.path)):
                     status, head = rotated
                     is_free = (status.st_dev, status.st_ino) not in self._owners
@@ -240,7 +242,7 @@ class FollowedFile:
             if not maximum or behind <= maximum:
                 continue
             end = os.fstat(generation.descriptor).st_size
-            start = _behind_newline(generation.descriptor, end - maximum)
+            start = _last_line_boundary(generation.descriptor, end - maximum)
             skipped = start - generation.splitter.offset
             generation.start_at(start)
             text = (
@@ -253,13 +255,13 @@ class FollowedFile:
 
     def check(self, now: float) -> bool:
         """Detect rotation and truncation without reading; True when there may be data to read."""
-        status = self._check(now, is_first=False)
+        status = self._check_rotation(now, is_first=False)
         if status is None or len(self._generations) != 1:
             return bool(self._generations)
         newest = self._generations[0]
         return bool(newest.ready) or status.st_size != newest.splitter.offset or newest.is_overdue(now)
 
-    def _check(self, now: float, *, is_first: bool) -> os.stat_result | None:
+    def _check_rotation(self, now: float, *, is_first: bool) -> os.stat_result | None:
         """The status of the file when the path still names the followed one, else None."""
         newest = self._generations[-1] if self._generations else None
         try:
@@ -272,7 +274,7 @@ class FollowedFile:
         if newest is not None and (newest.device, newest.inode) == (status.st_dev, status.st_ino):
             newest.superseded_at = None
             if newest.was_cut(status):
-                self._restart(newest)
+                self._restart_after_truncation(newest)
             else:
                 newest.size = status.st_size
             return status
@@ -292,12 +294,12 @@ class FollowedFile:
         if owner is not None:
             os.close(descriptor)
             if (moved := owner.release(status.st_dev, status.st_ino)) is not None:
-                self._append(moved, now)
+                self._add_generation(moved, now)
             return
-        start = _behind_newline(descriptor, status.st_size) if at_end else 0
-        self._append(Generation(descriptor, start, self._format(), self._target()), now)
+        start = _last_line_boundary(descriptor, status.st_size) if at_end else 0
+        self._add_generation(Generation(descriptor, start, self._make_format(), self._symlink_target()), now)
 
-    def _append(self, generation: Generation, now: float) -> None:
+    def _add_generation(self, generation: Generation, now: float) -> None:
         for older in self._generations:
             if older.superseded_at is None:
                 older.superseded_at = now
@@ -309,9 +311,9 @@ class FollowedFile:
                 f"File '{self.path}' was rotated {MAX_GENERATIONS} times before its lines could be sent. "
                 "The oldest lines are lost.",
             )
-            self._drop(self._generations[0])
+            self._drop_generation(self._generations[0])
 
-    def _drop(self, generation: Generation) -> None:
+    def _drop_generation(self, generation: Generation) -> None:
         self._generations.remove(generation)
         self._owners.pop((generation.device, generation.inode), None)
         generation.close()
@@ -328,13 +330,13 @@ class FollowedFile:
                 return generation
         return None
 
-    def _restart(self, cut: Generation) -> None:
+    def _restart_after_truncation(self, cut: Generation) -> None:
         self._log("INFO", f"File '{self.path}' was truncated. Reading it from its start.")
         if cut.ready or cut.size > cut.splitter.offset:
             self._losses.report(f"File '{self.path}' was truncated before all of its lines could be sent.")
         descriptor = os.dup(cut.descriptor)
         cut.close()
-        self._generations[-1] = Generation(descriptor, 0, self._format(), cut.target)
+        self._generations[-1] = Generation(descriptor, 0, self._make_format(), cut.target)
 
     def read(self, now: float, room: int) -> int:
         """Offer at most `room` events from one chunk of each generation; returns their number."""
@@ -342,7 +344,7 @@ class FollowedFile:
         for generation in list(self._generations):
             offered += self._read_generation(generation, now, room - offered)
             if self._is_done(generation, now):
-                self._drop(generation)
+                self._drop_generation(generation)
             elif offered >= room or generation.has_more():
                 break  # lines of an older generation are sent first
         return offered
@@ -390,14 +392,14 @@ class FollowedFile:
         shown = text.text
         generation.offered_to = text.end
         if self.config.out_format:
-            shown = apply_out_format(self.config.out_format, shown, self._place())
+            shown = apply_out_format(self.config.out_format, shown, self._out_format_values())
         self._losses.note_event(self.path, shown)
         self.events += 1
         self.bytes += len(shown)
         event = encode_event(WireEvent(queue="1", location=self._location, text=shown))
         self._deps.offer(QueuedEvent(event, generation, text.end))
 
-    def _place(self) -> OutFormatValues:
+    def _out_format_values(self) -> OutFormatValues:
         stamp = self._deps.clock.now().astimezone().strftime("%b %d %H:%M:%S")
         return OutFormatValues(location=self.path, hostname=self._deps.hostname, timestamp=stamp)
 
@@ -425,9 +427,9 @@ class FollowedFile:
     def close(self) -> None:
         """Close all its files."""
         for generation in list(self._generations):
-            self._drop(generation)
+            self._drop_generation(generation)
 
-    def _format(self) -> Format:
+    def _make_format(self) -> Format:
         collect = make_format(self.config)
         assert collect is not None, "the collector refuses sources with unknown formats"
         return collect
@@ -442,7 +444,7 @@ class FollowedFile:
         self._deps.log(AgentLogLine(level, text, LOGCOLLECTOR))
 
 
-def _grouping(config: LocalfileConfig) -> tuple[object, ...]:
+def _grouping_options(config: LocalfileConfig) -> tuple[object, ...]:
     """The options that decide how lines become events."""
     multiline = (config.multiline_regex, config.multiline_match, config.multiline_replace)
     return (config.log_format, config.labels, *multiline, config.multiline_timeout_s)
@@ -459,7 +461,7 @@ def _open_regular(path: Path) -> int | None:
     return None
 
 
-def _entries(folder: Path) -> list[os.DirEntry[str]]:
+def _list_folder(folder: Path) -> list[os.DirEntry[str]]:
     """The entries of a folder; none if it cannot be listed."""
     try:
         with os.scandir(folder) as entries:
@@ -479,7 +481,7 @@ def read_head(path: str) -> tuple[os.stat_result, bytes] | None:
         os.close(descriptor)
 
 
-def _behind_newline(descriptor: int, end: int) -> int:
+def _last_line_boundary(descriptor: int, end: int) -> int:
     """The offset behind the last newline before `end`, so that no line is split."""
     start = max(0, end - CHUNK_BYTES)
     newline = os.pread(descriptor, end - start, start).rfind(b"\n")

@@ -82,7 +82,7 @@ class JsonFormat:
 
     def feed(self, line: LogLine) -> list[EventText]:
         try:
-            value = json.loads(line.text.decode("utf-8", "surrogateescape"), parse_constant=_no_number)
+            value = json.loads(line.text.decode("utf-8", "surrogateescape"), parse_constant=_reject_constant)
         except (ValueError, RecursionError):
             return []
         if not isinstance(value, dict):
@@ -94,7 +94,7 @@ class JsonFormat:
         return []
 
 
-def _no_number(name: str) -> float:
+def _reject_constant(name: str) -> float:
     raise ValueError(f"{name} is not valid in JSON")
 
 
@@ -134,10 +134,10 @@ class AuditFormat:
         return AUDIT_QUIET_S if self._size else None
 
     def feed(self, line: LogLine) -> list[EventText]:
-        found = _AUDIT_ID.match(line.text)
-        continues = found and found[1] == self._id and self._size + len(line.text) <= MAX_LINE_BYTES
+        match = _AUDIT_ID.match(line.text)
+        continues = match and match[1] == self._id and self._size + len(line.text) <= MAX_LINE_BYTES
         done = [] if continues else self.finish()
-        self._id = found[1] if found else None
+        self._id = match[1] if match else None
         self._size += len(line.text) + 1
         return done + self._records.feed(line)
 

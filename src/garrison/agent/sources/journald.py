@@ -36,13 +36,16 @@ class Entry:
 def decode_entry(line: bytes) -> Entry | None:
     """The entry of one line; None for an invalid line."""
     try:
-        found = json.loads(line)
-        cursor, at = found["__CURSOR"], datetime.fromtimestamp(int(found["__REALTIME_TIMESTAMP"]) / 1e6, UTC)
+        fields = json.loads(line)
+        cursor, at = (
+            fields["__CURSOR"],
+            datetime.fromtimestamp(int(fields["__REALTIME_TIMESTAMP"]) / 1e6, UTC),
+        )
         if not is_cursor(cursor):
             return None
     except (ValueError, LookupError, TypeError, OverflowError, OSError, RecursionError):
         return None
-    return Entry(cursor, at, {name: _value(value) for name, value in found.items()})
+    return Entry(cursor, at, {name: _decode_field(value) for name, value in fields.items()})
 
 
 def is_cursor(text: object) -> bool:
@@ -50,7 +53,7 @@ def is_cursor(text: object) -> bool:
     return isinstance(text, str) and _CURSOR.fullmatch(text) is not None
 
 
-def _value(value: object, *, is_inner: bool = False) -> bytes:
+def _decode_field(value: object, *, is_inner: bool = False) -> bytes:
     """The bytes of a field. `journalctl` prints binary data as a list of numbers, and several values as a list.
 
     The first of several values counts; it may be binary too.
@@ -58,13 +61,13 @@ def _value(value: object, *, is_inner: bool = False) -> bytes:
     if isinstance(value, str):
         return value.encode("utf-8", "replace")
     if isinstance(value, list) and value:
-        if all(type(each) is int and 0 <= each <= 255 for each in value):
+        if all(type(element) is int and 0 <= element <= 255 for element in value):
             return bytes(value)
-        return b"" if is_inner else _value(value[0], is_inner=True)
+        return b"" if is_inner else _decode_field(value[0], is_inner=True)
     return b""
 
 
-def syslog_text(entry: Entry, hostname: str, zone: tzinfo | None = None) -> bytes:
+def format_syslog_line(entry: Entry, hostname: str, zone: tzinfo | None = None) -> bytes:
     """The entry as a line of syslog, in the local time of this host unless `zone` is given."""
 
     def first(*names: str) -> bytes:

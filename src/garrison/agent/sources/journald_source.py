@@ -18,7 +18,7 @@ from datetime import datetime
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.formats import OutFormatValues, apply_out_format
-from garrison.agent.sources.journald import Entry, JournaldFilter, decode_entry, syslog_text
+from garrison.agent.sources.journald import Entry, JournaldFilter, decode_entry, format_syslog_line
 from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, LossReporter, SourceDependencies
 from garrison.config.model import LocalfileConfig
 from garrison.config.sections.default_logs import JOURNALD
@@ -79,7 +79,7 @@ class JournaldSource:
             return False
         is_full = not self._lines and self._read_chunk(now)
         while self._lines and room > 0:
-            room -= self._take(self._lines.popleft())
+            room -= self._offer_entry(self._lines.popleft())
         return is_full or bool(self._lines)
 
     def sent(self, end: int) -> None:
@@ -164,7 +164,7 @@ class JournaldSource:
         if text := printable(b" ".join(output.split()), 300):
             self._log("WARNING", f"The systemd journal: journalctl reports: {text}")
 
-    def _take(self, line: bytes) -> int:
+    def _offer_entry(self, line: bytes) -> int:
         """Offer the entry of `line`; returns the number of events, 0 or 1."""
         entry = decode_entry(line)
         if entry is None:
@@ -172,10 +172,14 @@ class JournaldSource:
         self._read_to = entry.cursor
         started, self._started = self._started, None
         is_old = started is not None and entry.at < started
-        text = syslog_text(entry, self._deps.hostname)
-        block = None if is_old else next((each for each in self._blocks if each.passes(entry, text)), None)
+        text = format_syslog_line(entry, self._deps.hostname)
+        block = (
+            None
+            if is_old
+            else next((candidate for candidate in self._blocks if candidate.passes(entry, text)), None)
+        )
         if block is None:
-            self._skip(entry.cursor)
+            self._skip_entry(entry.cursor)
             return 0
         if block.config.out_format:
             stamp = entry.at.astimezone().strftime("%b %d %H:%M:%S")
@@ -189,7 +193,7 @@ class JournaldSource:
         self._deps.offer(QueuedEvent(event, self, self.events))
         return 1
 
-    def _skip(self, cursor: str) -> None:
+    def _skip_entry(self, cursor: str) -> None:
         """An ignored entry counts as sent together with the entry before it."""
         if self._waiting:
             self._waiting[-1] = (self._waiting[-1][0], cursor)
@@ -207,8 +211,8 @@ class _Block:
 
     def __init__(self, config: LocalfileConfig, deps: SourceDependencies) -> None:
         self.config = config
-        self._fields = [JournaldFilter(each) for each in config.filters]
+        self._fields = [JournaldFilter(filter_config) for filter_config in config.filters]
         self._text = LineFilter(config, deps.log)
 
     def passes(self, entry: Entry, text: bytes) -> bool:
-        return all(each.passes(entry) for each in self._fields) and self._text.passes(text)
+        return all(field_filter.passes(entry) for field_filter in self._fields) and self._text.passes(text)

@@ -45,7 +45,7 @@ class LocalQueue:
             listening.close()
             raise StoreError(str(self._path), error.strerror or str(error)) from error
         self._socket = listening
-        asyncio.get_running_loop().add_reader(listening, self._take)
+        asyncio.get_running_loop().add_reader(listening, self._receive_datagrams)
 
     def close(self) -> None:
         """Close the socket and remove its file."""
@@ -55,7 +55,7 @@ class LocalQueue:
             self._socket = None
             self._path.unlink(missing_ok=True)
 
-    def _take(self) -> None:
+    def _receive_datagrams(self) -> None:
         assert self._socket is not None
         for _ in range(MAX_BATCH):
             try:

@@ -70,10 +70,13 @@ class LineFilter:
         is_wanted = all(one.is_in(text) is not False for one in self._restrict) and not any(
             one.is_in(text) for one in self._ignore
         )
-        self._restrict, self._ignore = self._kept(self._restrict), self._kept(self._ignore)
+        self._restrict, self._ignore = (
+            self._drop_slow_patterns(self._restrict),
+            self._drop_slow_patterns(self._ignore),
+        )
         return is_wanted
 
-    def _kept(self, patterns: list[LogPattern]) -> list[LogPattern]:
+    def _drop_slow_patterns(self, patterns: list[LogPattern]) -> list[LogPattern]:
         """The same list, or one without the patterns that took too long."""
         given_up = [one for one in patterns if one.is_given_up]
         for one in given_up:
@@ -96,12 +99,14 @@ _ERRORS_JOINED, _ERRORS_DROPPED = "\x01", "\x02"
 _REDIRECTION = re.compile(r"(?<=\s)2>(&1|\s?/dev/null)(?=\s|\||$)")
 
 
-def pipeline(command: str) -> list[CommandStage]:
+def parse_pipeline(command: str) -> list[CommandStage]:
     """The programs of a command, which only `|` may join. Raises ValueError for syntax that needs a shell.
 
     `2>&1` and `2>/dev/null` are supported, because many configurations use them.
     """
-    marked = _REDIRECTION.sub(lambda found: _ERRORS_JOINED if found[1] == "&1" else _ERRORS_DROPPED, command)
+    marked = _REDIRECTION.sub(
+        lambda parsed: _ERRORS_JOINED if parsed[1] == "&1" else _ERRORS_DROPPED, command
+    )
     lexer = shlex.shlex(marked, posix=True, punctuation_chars="|&;<>()")
     lexer.whitespace_split = True
     stages: list[list[str]] = [[]]
@@ -112,13 +117,13 @@ def pipeline(command: str) -> list[CommandStage]:
             raise ValueError(f"'{word}' needs a shell, and the agent runs commands without one")
         else:
             stages[-1].append(word)
-    found = [_stage(words) for words in stages]
-    if not all(stage.words for stage in found):
+    parsed = [_parse_stage(words) for words in stages]
+    if not all(stage.words for stage in parsed):
         raise ValueError("a program is missing before or after '|'")
-    return found
+    return parsed
 
 
-def _stage(words: list[str]) -> CommandStage:
+def _parse_stage(words: list[str]) -> CommandStage:
     """The stage of these words; a redirection inside of quotes becomes text again."""
     marks = (_ERRORS_JOINED, _ERRORS_DROPPED)
     texts = [word for word in words if word not in marks]

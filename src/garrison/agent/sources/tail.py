@@ -67,10 +67,10 @@ class Splitter:
         lines: list[LogLine] = []
         start = 0
         while (newline := data.find(b"\n", start)) >= 0:
-            self._keep(data[start:newline])
-            lines.append(self._complete(self._offset + newline + 1))
+            self._append_partial(data[start:newline])
+            lines.append(self._complete_line(self._offset + newline + 1))
             start = newline + 1
-        self._keep(data[start:])
+        self._append_partial(data[start:])
         self._offset += len(data)
         return self._without_binary(lines)
 
@@ -78,18 +78,18 @@ class Splitter:
         """The last line of a file that will not grow any more, even without its newline."""
         if not self._partial:
             return []
-        return self._without_binary([self._complete(self._offset)])
+        return self._without_binary([self._complete_line(self._offset)])
 
     def _without_binary(self, lines: list[LogLine]) -> list[LogLine]:
         texts = [line for line in lines if b"\0" not in line.text]
         self.dropped += len(lines) - len(texts)
         return texts
 
-    def _keep(self, piece: bytes) -> None:
+    def _append_partial(self, piece: bytes) -> None:
         left = MAX_LINE_BYTES + 1 - len(self._partial)
         self._partial += piece[:left]
 
-    def _complete(self, end: int) -> LogLine:
+    def _complete_line(self, end: int) -> LogLine:
         was_cut = len(self._partial) > MAX_LINE_BYTES
         line = LogLine(bytes(self._partial[:MAX_LINE_BYTES]), end, was_cut)
         self._partial.clear()
@@ -123,7 +123,7 @@ class FilePattern(NamedTuple):
     exclude: str
 
 
-def position(path: str, device: int, inode: int, offset: int, head: bytes, target: str = "") -> Position:
+def make_position(path: str, device: int, inode: int, offset: int, head: bytes, target: str = "") -> Position:
     """The position `offset` in `path`. `head` holds the first bytes; only those before `offset` are used."""
     known = head[: min(HEAD_BYTES, offset)]
     return Position(

@@ -75,7 +75,10 @@ class ScanModules:
 
     def order(self, text: bytes) -> None:
         """Pass a control message, without its prefix, to its module."""
-        name = next((each for each in ("syscollector", "sca") if text.startswith(each.encode())), "syscheck")
+        name = next(
+            (module_name for module_name in ("syscollector", "sca") if text.startswith(module_name.encode())),
+            "syscheck",
+        )
         if name in self._running:
             self._running[name].module.order(text)
         elif name not in self._reported_off:

@@ -31,7 +31,7 @@ def sha1_hex(data: bytes) -> str:
     return hashlib.sha1(data, usedforsecurity=False).hexdigest()
 
 
-def valid_text(text: str) -> str:
+def escape_invalid_utf8(text: str) -> str:
     r"""A text of the system with `\xNN` for each byte that is not UTF-8, because JSON cannot carry such bytes."""
     return text.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
 
@@ -70,13 +70,13 @@ class ManagerSyncReply:
 
 def decode_reply(text: bytes) -> ManagerSyncReply | None:
     """The reply in a control message without its prefix `#!-`; None for any other text."""
-    if (found := _REPLY.fullmatch(text)) is None:
+    if (match := _REPLY.fullmatch(text)) is None:
         return None
     try:
-        keys = msgspec.json.decode(found[3], type=RepliedRange)
+        keys = msgspec.json.decode(match[3], type=RepliedRange)
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         return None
-    return ManagerSyncReply(found[1].decode(), found[2] == b"no_data", keys)
+    return ManagerSyncReply(match[1].decode(), match[2] == b"no_data", keys)
 
 
 class ScannedTable:
@@ -113,8 +113,8 @@ class ScannedTable:
         """The message that begins a synchronization; `check_id` is the Unix time."""
         self._check_id = check_id
         if not self._keys:
-            return self._message("integrity_clear", {"id": check_id})
-        return self._message("integrity_check_global", self._range(self._keys, check_id))
+            return self._encode_message("integrity_clear", {"id": check_id})
+        return self._encode_message("integrity_check_global", self._describe_range(self._keys, check_id))
 
     def serve(self, reply: ManagerSyncReply, **added: str) -> Iterator[bytes]:
         """The messages that `reply` asks for; rows get the `added` attributes.
@@ -129,16 +129,19 @@ class ScannedTable:
             for key in keys:
                 if (row := self._rows.get(key)) is not None:
                     data = {"attributes": row.attributes | added, "index": key, "timestamp": row.timestamp}
-                    yield self._message("state", data)
+                    yield self._encode_message("state", data)
             return
         half = len(keys) // 2
-        left, right = self._range(keys[:half], reply.keys.id), self._range(keys[half:], reply.keys.id)
-        yield self._message("integrity_check_left", {**left, "tail": keys[half]})
-        yield self._message("integrity_check_right", right)
+        left, right = (
+            self._describe_range(keys[:half], reply.keys.id),
+            self._describe_range(keys[half:], reply.keys.id),
+        )
+        yield self._encode_message("integrity_check_left", {**left, "tail": keys[half]})
+        yield self._encode_message("integrity_check_right", right)
 
-    def _range(self, keys: list[str], check_id: int) -> dict[str, object]:
+    def _describe_range(self, keys: list[str], check_id: int) -> dict[str, object]:
         checksum = sha1_hex("".join(self._rows[key].checksum for key in keys).encode())
         return {"begin": keys[0], "end": keys[-1], "checksum": checksum, "id": check_id}
 
-    def _message(self, kind: str, data: Mapping[str, object]) -> bytes:
+    def _encode_message(self, kind: str, data: Mapping[str, object]) -> bytes:
         return self._prefix + compact_json({"component": self.component, "data": data, "type": kind})

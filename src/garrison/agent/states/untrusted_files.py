@@ -34,14 +34,14 @@ def read_regular(path: Path | str, max_bytes: int = MAX_FILE_BYTES) -> bytes:
     return bytes(content)
 
 
-def required_text(path: Path | str, max_bytes: int = MAX_FILE_BYTES) -> str:
+def read_required_text(path: Path | str, max_bytes: int = MAX_FILE_BYTES) -> str:
     """The text of a regular file, with escapes for bytes that are not UTF-8. Raises `OSError`."""
     return read_regular(path, max_bytes).decode("utf-8", "backslashreplace")
 
 
-def optional_text(path: Path | str) -> str:
+def read_optional_text(path: Path | str) -> str:
     """The stripped text of a file; empty when it is missing or closed to the agent."""
     try:
-        return required_text(path).strip()
+        return read_required_text(path).strip()
     except OSError:
         return ""

@@ -15,23 +15,23 @@ _EXECVE = re.compile(rb"(?:^|type=)EXECVE (.*?)(?= type=|$)", re.DOTALL)
 _ARGUMENT = re.compile(rb"(?<!\S)(a\d++)(?:\[\d++\])?=" + _VALUE)
 
 
-def _decoded(quoted: bytes, digits: bytes) -> bytes:
+def _decode_value(quoted: bytes, digits: bytes) -> bytes:
     return bytes.fromhex(digits.decode()).replace(b"\0", b" ") if digits else quoted
 
 
-def audit_texts(log: bytes) -> dict[bytes, bytes]:
+def parse_audit_texts(log: bytes) -> dict[bytes, bytes]:
     """Return the first value of `acct`, `comm`, `cwd`, `exe`, `key` and `name`, decoded."""
     texts: dict[bytes, bytes] = {}
     for name, quoted, digits in _TEXT.findall(log):
         if name not in texts:
-            texts[name] = _decoded(quoted, digits)
+            texts[name] = _decode_value(quoted, digits)
     return texts
 
 
-def audit_arguments(log: bytes) -> dict[bytes, bytes]:
+def parse_audit_arguments(log: bytes) -> dict[bytes, bytes]:
     """Return the arguments of a new process by their names, `a0` and so on, decoded and whole."""
     pieces: dict[bytes, list[bytes]] = {}
     for record in _EXECVE.findall(log) if b"EXECVE " in log else ():
         for name, quoted, digits in _ARGUMENT.findall(record):
-            pieces.setdefault(name, []).append(_decoded(quoted, digits))
+            pieces.setdefault(name, []).append(_decode_value(quoted, digits))
     return {name: b"".join(parts) for name, parts in pieces.items()}

@@ -57,7 +57,7 @@ def parse(text: bytes) -> Any:
     return _JsonParser(text).value_at_start()
 
 
-def fault_position(text: bytes) -> int:
+def error_position(text: bytes) -> int:
     """Return the index of the byte at which parsing stopped."""
     parser = _JsonParser(text)
     try:
@@ -77,7 +77,7 @@ def parse_quickly(text: bytes) -> Any:
         value = orjson.loads(text)
     except ValueError:
         return parse(text)
-    if not _is_unchanged(value, text):
+    if not _round_trips(value, text):
         if count_names(value) != text.count(b'":') or _has_loose_colon(text) or _has_minus_zero(text):
             return parse(text)
         if len(text) > MAX_DEPTH and text.count(b"[") + text.count(b"{") > MAX_DEPTH:
@@ -85,7 +85,7 @@ def parse_quickly(text: bytes) -> Any:
     return parse(text) if ord("\\") in text and text.find(b"\\u0000") >= 0 else value
 
 
-def _is_unchanged(value: Any, text: bytes) -> bool:
+def _round_trips(value: Any, text: bytes) -> bool:
     """Return True if the value gives the same text again, as compact logs do. This proves that nothing was lost."""
     try:
         return orjson.dumps(value) == text
@@ -145,25 +145,25 @@ class _JsonParser:
     def value_at_start(self) -> Any:
         root: list[Any] = []
         waiting: list[Any] = [root]
-        self._value(root, waiting)
+        self._parse_value(root, waiting)
         while len(waiting) > 1:
             if len(waiting) > MAX_DEPTH + 1:
                 raise NotJson("too many nested levels")
-            self._next(waiting)
+            self._parse_next_member(waiting)
         if self._replaced and isinstance(root[0], Members):
             root[0].replaced = self._replaced
         return root[0]
 
-    def _skip(self) -> int:
-        found = _SPACE.match(self._text, self._at)
-        self._at = found.end() if found else self._at
+    def _skip_whitespace(self) -> int:
+        match = _SPACE.match(self._text, self._at)
+        self._at = match.end() if match else self._at
         return self._text[self._at] if self._at < len(self._text) else -1
 
-    def _next(self, waiting: list[Any]) -> None:
+    def _parse_next_member(self, waiting: list[Any]) -> None:
         """Parse one more member of the innermost open object or array, or its end."""
         inner = waiting[-1]
         is_object = isinstance(inner, Members)
-        byte = self._skip()
+        byte = self._skip_whitespace()
         if byte == (0x7D if is_object else 0x5D):
             self._at += 1
             waiting.pop()
@@ -172,24 +172,24 @@ class _JsonParser:
             if byte != 0x2C:
                 raise NotJson("expected ',' or an end")
             self._at += 1
-            self._skip()
+            self._skip_whitespace()
         if is_object:
-            name = self._string()
-            if self._skip() != 0x3A:
+            name = self._parse_string()
+            if self._skip_whitespace() != 0x3A:
                 raise NotJson("expected ':'")
             self._at += 1
             slot: list[Any] = []
-            self._value(slot, waiting)
+            self._parse_value(slot, waiting)
             inner.append((name, slot[0]))
         else:
-            self._value(inner, waiting)
+            self._parse_value(inner, waiting)
 
-    def _value(self, into: list[Any], waiting: list[Any]) -> None:
+    def _parse_value(self, into: list[Any], waiting: list[Any]) -> None:
         """Append the next value to `into`. Objects and arrays are appended empty and put on `waiting`."""
-        byte = self._skip()
+        byte = self._skip_whitespace()
         text = self._text
         if byte == 0x22:
-            into.append(self._string())
+            into.append(self._parse_string())
         elif byte == 0x7B:
             self._at += 1
             into.append(Members())
@@ -199,31 +199,31 @@ class _JsonParser:
             into.append([])
             waiting.append(into[-1])
         elif text.startswith(b"true", self._at):
-            self._word(into, True, 4)
+            self._append_literal(into, True, 4)
         elif text.startswith(b"false", self._at):
-            self._word(into, False, 5)
+            self._append_literal(into, False, 5)
         elif text.startswith(b"null", self._at):
-            self._word(into, None, 4)
+            self._append_literal(into, None, 4)
         else:
-            self._number(into)
+            self._parse_number(into)
 
-    def _word(self, into: list[Any], value: bool | None, length: int) -> None:
+    def _append_literal(self, into: list[Any], value: bool | None, length: int) -> None:
         into.append(value)
         self._at += length
 
-    def _number(self, into: list[Any]) -> None:
-        found = _NUMBER.match(self._text, self._at)
-        if found is None:
+    def _parse_number(self, into: list[Any]) -> None:
+        match = _NUMBER.match(self._text, self._at)
+        if match is None:
             raise NotJson("expected a value")
-        into.append(float(found[0]))
-        self._at = found.end()
+        into.append(float(match[0]))
+        self._at = match.end()
 
-    def _string(self) -> str:
-        found = _STRING.match(self._text, self._at)
-        if found is None:
+    def _parse_string(self) -> str:
+        match = _STRING.match(self._text, self._at)
+        if match is None:
             raise NotJson("expected a string")
-        self._at = found.end()
-        raw = found[1]
+        self._at = match.end()
+        raw = match[1]
         if ord("\\") in raw:
             raw, replaced = _unescape(raw)
             self._replaced += replaced
@@ -244,9 +244,9 @@ def _unescape(raw: bytes) -> tuple[bytes, int]:
     """Return the unescaped text, and the number of characters that had to be replaced."""
     pieces: list[bytes] = []
     at = replaced = high = 0
-    for found in _ESCAPE.finditer(raw):
-        between, code = raw[at : found.start()], found[1]
-        at = found.end()
+    for match in _ESCAPE.finditer(raw):
+        between, code = raw[at : match.start()], match[1]
+        at = match.end()
         number = int(code[1:], 16) if len(code) == 5 else -1
         if high:
             if not between and 0xDC00 <= number <= 0xDFFF:
@@ -266,7 +266,7 @@ def _unescape(raw: bytes) -> tuple[bytes, int]:
         elif code in _PLAIN_ESCAPES:
             pieces.append(_PLAIN_ESCAPES[code])
         else:
-            pieces.append(found[0])
+            pieces.append(match[0])
             replaced += 1
     if high:
         pieces.append(_REPLACEMENT)
@@ -275,7 +275,7 @@ def _unescape(raw: bytes) -> tuple[bytes, int]:
     return b"".join(pieces), replaced
 
 
-def number_text(value: float) -> str:
+def format_number(value: float) -> str:
     """Return the text of a number in a field: a plain integer within 32 bits, else six decimals."""
     if (
         value == value
@@ -287,20 +287,20 @@ def number_text(value: float) -> str:
     return f"{float(value):f}"[:MAX_NUMBER_BYTES]
 
 
-def print_array(value: list[Any]) -> str:
+def format_array(value: list[Any]) -> str:
     """Return the text of an array as rules see it: `[1, "a", {`, with objects over several lines."""
-    return _printed(value, is_compact=False)
+    return _format_value(value, is_compact=False)
 
 
-def print_compact(value: Any) -> str:
+def format_compact(value: Any) -> str:
     """Return the text of any value without white space."""
-    return _printed(value, is_compact=True)
+    return _format_value(value, is_compact=True)
 
 
 _AS_IT_IS: Final = -1
 
 
-def _printed(value: Any, *, is_compact: bool) -> str:
+def _format_value(value: Any, *, is_compact: bool) -> str:
     """Print with an own stack, as the parser does. The depth _AS_IT_IS marks finished text."""
     pieces: list[str] = []
     waiting: list[tuple[Any, int]] = [(value, 0)]
@@ -309,7 +309,7 @@ def _printed(value: Any, *, is_compact: bool) -> str:
         if depth == _AS_IT_IS:
             pieces.append(item)
         elif isinstance(item, (dict, Members)):
-            _open_object(item, depth, is_compact, waiting)
+            _push_object(item, depth, is_compact, waiting)
         elif isinstance(item, list):
             waiting.append(("]", _AS_IT_IS))
             comma = ("," if is_compact else ", ", _AS_IT_IS)
@@ -319,11 +319,11 @@ def _printed(value: Any, *, is_compact: bool) -> str:
                     waiting.append(comma)
             waiting.append(("[", _AS_IT_IS))
         else:
-            pieces.append(_printed_scalar(item))
+            pieces.append(_format_scalar(item))
     return "".join(pieces)
 
 
-def _open_object(
+def _push_object(
     item: Members | dict[str, Any], depth: int, is_compact: bool, waiting: list[tuple[Any, int]]
 ) -> None:
     """Put an object on `waiting`, its beginning on top."""
@@ -332,35 +332,35 @@ def _open_object(
     line, colon = ("", ":") if is_compact else ("\n", ":\t")
     waiting.append((f"{line if members else ''}{tabs[1:]}}}", _AS_IT_IS))
     for place in range(len(members) - 1, -1, -1):
-        name, each = members[place]
-        waiting.append((each, depth + 1))
-        waiting.append((f"{',' + line if place else ''}{tabs}{_quoted(name)}{colon}", _AS_IT_IS))
+        name, member = members[place]
+        waiting.append((member, depth + 1))
+        waiting.append((f"{',' + line if place else ''}{tabs}{_quote_string(name)}{colon}", _AS_IT_IS))
     waiting.append(("{" + line, _AS_IT_IS))
 
 
-def _printed_scalar(value: Any) -> str:
+def _format_scalar(value: Any) -> str:
     if isinstance(value, str):
-        return _quoted(value)
+        return _quote_string(value)
     if value is None:
         return "null"
     if isinstance(value, bool):
         return "true" if value else "false"
-    return _printed_number(float(value))
+    return _format_number(float(value))
 
 
-def _quoted(text: str) -> str:
+def _quote_string(text: str) -> str:
     try:
         return orjson.dumps(text).decode()
     except TypeError:  # invalid UTF-8
-        return '"' + _TO_ESCAPE.sub(_escaped, text) + '"'
+        return '"' + _TO_ESCAPE.sub(_escape_match, text) + '"'
 
 
-def _escaped(found: re.Match[str]) -> str:
+def _escape_match(found: re.Match[str]) -> str:
     code = ord(found[0])
     return _PRINTED.get(code) or f"\\u{code:04x}"
 
 
-def _printed_number(value: float) -> str:
+def _format_number(value: float) -> str:
     if value != value or abs(value) == float("inf"):
         return "null"
     if value == int(value) and abs(value) <= _MAX_INT:

@@ -55,17 +55,17 @@ class Decoding:
         return DecodeAttempt(event, hits, follows_byte)
 
     def _matching_roots(self, program: bytes) -> Roots:
-        found = self._by_program.get(program)
-        if found is None:
-            found = Roots(
+        roots = self._by_program.get(program)
+        if roots is None:
+            roots = Roots(
                 [root for root in self._forest.named if root.program_name and root.program_name.test(program)]
             )
             if len(program) > MAX_REMEMBERED_BYTES:
-                return found
+                return roots
             if len(self._by_program) >= MAX_REMEMBERED_PROGRAMS:
                 self._by_program.clear()
-            self._by_program[program] = found
-        return found
+            self._by_program[program] = roots
+        return roots
 
 
 class Roots:
@@ -129,11 +129,11 @@ class RootChoice:
 
     def places(self, hits: set[int]) -> list[int]:
         """Return the roots for a log with these prefilter hits, in the order of trial."""
-        found = self._always.copy()
+        positions = self._always.copy()
         for prefilter_id in self._prefilter_ids & hits:
-            found += self._by_prefilter_id[prefilter_id]
-        found.sort()
-        return found
+            positions += self._by_prefilter_id[prefilter_id]
+        positions.sort()
+        return positions
 
 
 class DecodeAttempt:
@@ -167,10 +167,10 @@ class DecodeAttempt:
         position = 0
         program = root.program_name
         if program is not None and program.is_pcre2:
-            found = program.extract(self._event.program_name or b"")
-            self._left_over = found.captures if found is not None else ()
+            match = program.extract(self._event.program_name or b"")
+            self._left_over = match.captures if match is not None else ()
         if root.prematch is not None:
-            if not self._is_open(root):
+            if not self._passes_prefilter(root):
                 return False
             end = self._after_match(root.prematch, 0)
             if end is None:
@@ -187,41 +187,41 @@ class DecodeAttempt:
         if not root.children:
             event.decoder, event.category = root.info, root.category
             if root.regex is not None or root.plugin is not None:
-                self._extract([root], 0, root, after_root, None)
+                self._extract_fields([root], 0, root, after_root, None)
             return root
-        place, after_child = self._choose(root, after_root)
+        place, after_child = self._choose_child(root, after_root)
         if place is not None and root.children[place].prematch is not None:
             owner = root.children[place]
             self._after_parent = after_root
             self._after_prematch = after_child
         event.decoder, event.category = owner.info, owner.category
         if place is not None:
-            self._extract(root.children, place, owner, after_root, after_child)
+            self._extract_fields(root.children, place, owner, after_root, after_child)
         return owner
 
-    def _is_open(self, node: DecoderNode) -> bool:
+    def _passes_prefilter(self, node: DecoderNode) -> bool:
         return self._hits is None or node.prefilter_id == NO_PREFILTER or node.prefilter_id in self._hits
 
     def _after_match(self, pattern: Pattern, start: int) -> int | None:
         """Return the position after a match of `pattern` in the log from `start`; None without a match."""
         subject = self._log[start:] if start else self._log
         if pattern.is_pcre2:
-            found = pattern.extract(subject)
-            if found is None:
+            match = pattern.extract(subject)
+            if match is None:
                 return None
-            if found.captures:
-                self._left_over = found.captures
-            return self._behind(found.last, start, len(subject))
+            if match.captures:
+                self._left_over = match.captures
+            return self._offset_after(match.last, start, len(subject))
         self._left_over = ()
         last = pattern.find(subject)
-        return None if last is None else self._behind(last, start, len(subject))
+        return None if last is None else self._offset_after(last, start, len(subject))
 
-    def _behind(self, last: int, start: int, length: int) -> int:
+    def _offset_after(self, last: int, start: int, length: int) -> int:
         if last < 0 and start == 0:
             return 0 if self._follows_byte else length
         return start + last + (1 if last < length else 0)
 
-    def _choose(self, root: DecoderNode, after_root: int) -> tuple[int | None, int | None]:
+    def _choose_child(self, root: DecoderNode, after_root: int) -> tuple[int | None, int | None]:
         """Return (position of the selected child, offset after its prematch)."""
         children = root.children
         place = 0
@@ -243,11 +243,11 @@ class DecodeAttempt:
         """Return the offset after the prematch of `child`; None without a match."""
         if not prematch.is_pcre2:
             self._left_over = ()
-        if not self._is_open(child):
+        if not self._passes_prefilter(child):
             return None
         return self._after_match(prematch, after_root if child.prematch_is_after_parent else 0)
 
-    def _extract(
+    def _extract_fields(
         self,
         nodes: list[DecoderNode],
         place: int,
@@ -302,12 +302,12 @@ class DecodeAttempt:
                 self._left_over = ()
             return None
         subject = self._log[start:] if start else self._log
-        found = pattern.extract(subject)
+        match = pattern.extract(subject)
         if not pattern.is_pcre2:
             self._left_over = ()
-        if found is None:
+        if match is None:
             return None
-        captures = found.captures
+        captures = match.captures
         if pattern.is_pcre2:
             captures = captures or self._left_over
             self._left_over = ()
@@ -319,4 +319,4 @@ class DecodeAttempt:
                 event.static[word.static] = captures[place]
             else:
                 add_dynamic(event, word.name, captures[place])
-        return self._behind(found.last, start, len(subject))
+        return self._offset_after(match.last, start, len(subject))

@@ -35,41 +35,41 @@ _HEADER_NAMES = (
 _ESCAPED = re.compile(rb'\\([\\|="\]])')
 
 
-def named_values(text: bytes) -> Iterator[FieldPair]:
+def parse_named_values(text: bytes) -> Iterator[FieldPair]:
     """Yield the pairs `name=value`, `name="value"` and `name:"value"`; other text is skipped."""
     if _FIRST_OF_BARS.match(text):
-        for found in _PAIR_WITH_BAR.finditer(text):
-            yield found[1], _unescaped(found[2])
+        for match in _PAIR_WITH_BAR.finditer(text):
+            yield match[1], _unescape(match[2])
         return
-    for found in _PAIR.finditer(text):
-        yield found[1], _unescaped(found[2]) if found[2] else found[3] or b""
+    for match in _PAIR.finditer(text):
+        yield match[1], _unescape(match[2]) if match[2] else match[3] or b""
 
 
 def event_format_values(text: bytes) -> list[FieldPair] | None:
     """Return the header cells and the attributes of a CEF or LEEF event; None if the header is incomplete."""
     if header := _CEF.match(text):
-        cells, attributes = header.groups(), _cef_attributes(text[header.end() :])
+        cells, attributes = header.groups(), _parse_cef_attributes(text[header.end() :])
     elif header := _LEEF.match(text):
         delimiter = bytes([int(header[5], 16)]) if header[5] else header[6]
-        cells, attributes = header.groups()[:4], _leef_attributes(text[header.end() :], delimiter)
+        cells, attributes = header.groups()[:4], _parse_leef_attributes(text[header.end() :], delimiter)
     else:
         return None
-    return [(_HEADER_NAMES[place], _unescaped(cell)) for place, cell in enumerate(cells)] + attributes
+    return [(_HEADER_NAMES[place], _unescape(cell)) for place, cell in enumerate(cells)] + attributes
 
 
-def _cef_attributes(text: bytes) -> list[FieldPair]:
+def _parse_cef_attributes(text: bytes) -> list[FieldPair]:
     pieces = _CEF_NAME.split(text)
-    return [(pieces[at], _unescaped(pieces[at + 1].rstrip())) for at in range(1, len(pieces), 2)]
+    return [(pieces[at], _unescape(pieces[at + 1].rstrip())) for at in range(1, len(pieces), 2)]
 
 
-def _leef_attributes(text: bytes, delimiter: bytes | None) -> list[FieldPair]:
+def _parse_leef_attributes(text: bytes, delimiter: bytes | None) -> list[FieldPair]:
     """The standard delimiter is a tab. rsyslog writes it as `#011`, and some senders use bars or blanks."""
-    for each in (delimiter, b"\t", b"#011", b"|"):
-        if each and each in text.rstrip():
-            pairs = [piece.partition(b"=") for piece in text.split(each)]
+    for separator in (delimiter, b"\t", b"#011", b"|"):
+        if separator and separator in text.rstrip():
+            pairs = [piece.partition(b"=") for piece in text.split(separator)]
             return [(name.strip(), value.rstrip()) for name, _, value in pairs]
-    return _cef_attributes(text)
+    return _parse_cef_attributes(text)
 
 
-def _unescaped(value: bytes) -> bytes:
+def _unescape(value: bytes) -> bytes:
     return _ESCAPED.sub(rb"\1", value) if b"\\" in value else value

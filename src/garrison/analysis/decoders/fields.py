@@ -48,7 +48,7 @@ def add_field(event: Event, name: Name, value: bytes) -> None:
         event.lacks_fields = True
 
 
-def add_note(event: Event, name: bytes, value: bytes) -> None:
+def add_internal_field(event: Event, name: bytes, value: bytes) -> None:
     """Append a field of the analysis itself, which always has room. `name` is in lower case."""
     event.dynamic.append((name, value))
     event.by_name.setdefault(name, value)
@@ -88,20 +88,20 @@ class FieldNameCache:
 
     def at(self, prefix: str) -> dict[str, Name]:
         """Return the known names with one prefix."""
-        found = self._places.get(prefix)
-        if found is None:
-            found = {}
+        names = self._places.get(prefix)
+        if names is None:
+            names = {}
             if len(prefix) <= MAX_REMEMBERED_NAME:
-                self._count_one()
-                self._places[prefix] = found
-        return found
+                self._count_new_name()
+                self._places[prefix] = names
+        return names
 
     def add(self, known: dict[str, Name], prefix: str, name: str) -> Name:
         """Create a field's name and add it to `known`."""
         raw = raw_text(prefix + name)
         made = raw, raw.lower()
         if len(prefix) + len(name) <= MAX_REMEMBERED_NAME:
-            self._count_one()
+            self._count_new_name()
             known[name] = made
         return made
 
@@ -110,7 +110,7 @@ class FieldNameCache:
         known = self.at(prefix)
         return known.get(name) or self.add(known, prefix, name)
 
-    def _count_one(self) -> None:
+    def _count_new_name(self) -> None:
         self._count += 1
         if self._count > MAX_NAMES:
             for known in self._places.values():

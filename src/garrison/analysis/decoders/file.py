@@ -13,7 +13,13 @@ from dataclasses import dataclass, field
 
 from garrison.analysis.decoders.plugins import PLUGINS
 from garrison.analysis.event import DecoderInfo
-from garrison.analysis.fault_report import CATEGORIES, LANGUAGES, DiagnosticReport, language_of, shown
+from garrison.analysis.fault_report import (
+    CATEGORIES,
+    LANGUAGES,
+    DiagnosticReport,
+    language_of,
+    printable_excerpt,
+)
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, PCRE2, Pattern, compile_pattern
 from garrison.analysis.program import (
     AFTER_PARENT,
@@ -100,7 +106,7 @@ def read_decoder_file(text: bytes, report: DiagnosticReport) -> list[DecoderText
     except RuleError as error:
         report.faults.extend(error.faults)
         return []
-    found = []
+    decoders = []
     for element in elements:
         if element.name.lower() == "var":
             continue
@@ -110,8 +116,8 @@ def read_decoder_file(text: bytes, report: DiagnosticReport) -> list[DecoderText
         before = len(report.faults)
         decoder = _DecoderReader(element, report).read()
         if not any(not fault.is_warning for fault in report.faults[before:]):
-            found.append(decoder)
-    return found
+            decoders.append(decoder)
+    return decoders
 
 
 class _DecoderReader:
@@ -130,24 +136,24 @@ class _DecoderReader:
 
     def read(self) -> DecoderText:
         element = self._element
-        name = self._name()
-        self._report.about = f"decoder {shown(name)}" if name else ""
+        name = self._read_name()
+        self._report.about = f"decoder {printable_excerpt(name)}" if name else ""
         if not element.children:
             self._error(
                 element.line, "a <decoder> without content", "add <prematch>, <program_name> or <parent>"
             )
         for child in element.children:
-            self._option(child)
-        self._check()
+            self._read_option(child)
+        self._validate()
         decoder = DecoderText(name, element.line, self._report.path, self._parent, self._uses_own_name)
-        decoder.node = self._node(name)
+        decoder.node = self._build_node(name)
         self._report.about = ""
         return decoder
 
     def _error(self, line: int, found: str, expected: str = "") -> None:
         self._report.error(line, found, expected)
 
-    def _name(self) -> bytes:
+    def _read_name(self) -> bytes:
         attributes = self._element.attributes
         if not attributes or attributes[0][0].lower() != "name":
             self._error(self._element.line, "a <decoder> without a name", 'expected <decoder name="...">')
@@ -159,7 +165,7 @@ class _DecoderReader:
                 )
         return attributes[0][1]
 
-    def _option(self, child: RuleElementNode) -> None:
+    def _read_option(self, child: RuleElementNode) -> None:
         option = child.name.lower()
         if option not in ELEMENTS or (option == "type" and child.name != option):
             self._error(child.line, f"unknown element <{child.name}> in a decoder")
@@ -167,28 +173,30 @@ class _DecoderReader:
             self._category = child.text.decode("latin-1")
             if self._category not in CATEGORIES:
                 self._error(
-                    child.line, f"unknown type {shown(child.text)!r}", f"use one of {', '.join(CATEGORIES)}"
+                    child.line,
+                    f"unknown type {printable_excerpt(child.text)!r}",
+                    f"use one of {', '.join(CATEGORIES)}",
                 )
         elif option in ("program_name", "prematch", "regex"):
-            self._pattern_piece(option, child)
+            self._read_pattern_part(option, child)
         elif option == "parent":
-            self._parent = self._joined(self._parent, child)
+            self._parent = self._join_content(self._parent, child)
         elif option == "order":
             self._order = child.text
         elif option == "plugin_decoder":
-            self._plugin_option(child)
+            self._read_plugin_option(child)
         elif option == "fts":
             self._first_seen.append((child.text, child.line, self._order is not None))
         elif option == "ftscomment":
-            self._comment = self._joined(self._comment, child)
+            self._comment = self._join_content(self._comment, child)
         elif option == "accumulate":
             self._accumulates = True
         elif option == "use_own_name":
             self._uses_own_name = self._uses_own_name or child.text == b"true"
         else:
-            self._json_option(option, child)
+            self._read_json_option(option, child)
 
-    def _joined(self, before: bytes | None, child: RuleElementNode) -> bytes:
+    def _join_content(self, before: bytes | None, child: RuleElementNode) -> bytes:
         """Return the joined content of an element that occurs several times."""
         text = (before or b"") + child.text
         if len(text) > MAX_PATTERN_BYTES:
@@ -197,7 +205,7 @@ class _DecoderReader:
             )
         return text
 
-    def _pattern_piece(self, option: str, child: RuleElementNode) -> None:
+    def _read_pattern_part(self, option: str, child: RuleElementNode) -> None:
         is_first = option not in self._texts
         text = self._texts.setdefault(option, _Text(line=child.line))
         text.pieces.append(child.text)
@@ -214,16 +222,20 @@ class _DecoderReader:
             self._error(child.line, f"offset {word} of <prematch>", "only after_parent is allowed")
         elif word not in _OFFSETS:
             self._report.warn(
-                child.line, f"unknown offset {shown(offset)!r}", f"use one of {', '.join(_OFFSETS)}"
+                child.line,
+                f"unknown offset {printable_excerpt(offset)!r}",
+                f"use one of {', '.join(_OFFSETS)}",
             )
         else:
             text.offset = word
 
-    def _plugin_option(self, child: RuleElementNode) -> None:
+    def _read_plugin_option(self, child: RuleElementNode) -> None:
         self._plugin = child.text.decode("latin-1")
         if self._plugin not in PLUGINS:
             self._error(
-                child.line, f"unknown plugin {shown(child.text)!r}", f"use one of {', '.join(PLUGINS)}"
+                child.line,
+                f"unknown plugin {printable_excerpt(child.text)!r}",
+                f"use one of {', '.join(PLUGINS)}",
             )
         offset = child.attribute("offset")
         if offset is not None:
@@ -231,17 +243,19 @@ class _DecoderReader:
             self._plugin_offset = word
             if word not in _OFFSETS:
                 self._error(
-                    child.line, f"unknown offset {shown(offset)!r}", f"use one of {', '.join(_OFFSETS)}"
+                    child.line,
+                    f"unknown offset {printable_excerpt(offset)!r}",
+                    f"use one of {', '.join(_OFFSETS)}",
                 )
 
-    def _json_option(self, option: str, child: RuleElementNode) -> None:
+    def _read_json_option(self, option: str, child: RuleElementNode) -> None:
         word = child.text.lower()
         if option == "json_null_field":
             self._discards_null = word == b"discard"
             if word not in (b"string", b"discard"):
                 self._report.warn(
                     child.line,
-                    f"unknown {option} {shown(child.text)!r}",
+                    f"unknown {option} {printable_excerpt(child.text)!r}",
                     "use string or discard; string is assumed",
                 )
         else:
@@ -249,11 +263,11 @@ class _DecoderReader:
             if word not in (b"array", b"csv"):
                 self._report.warn(
                     child.line,
-                    f"unknown {option} {shown(child.text)!r}",
+                    f"unknown {option} {printable_excerpt(child.text)!r}",
                     "use array or csv; array is assumed",
                 )
 
-    def _check(self) -> None:
+    def _validate(self) -> None:
         line = self._element.line
         texts = self._texts
         has_parent = self._parent is not None
@@ -277,8 +291,8 @@ class _DecoderReader:
         if self._plugin_offset == AFTER_PREMATCH and "prematch" not in texts:
             self._error(line, "plugin offset after_prematch without <prematch>")
 
-    def _node(self, name: bytes) -> DecoderNode:
-        order = self._order_words()
+    def _build_node(self, name: bytes) -> DecoderNode:
+        order = self._parse_order()
         regex = self._texts.get("regex")
         prematch = self._texts.get("prematch")
         return DecoderNode(
@@ -289,10 +303,10 @@ class _DecoderReader:
             path=self._report.path,
             line=self._element.line,
             category=self._category,
-            program_name=self._pattern("program_name"),
-            prematch=self._pattern("prematch"),
+            program_name=self._compile_pattern("program_name"),
+            prematch=self._compile_pattern("prematch"),
             prematch_is_after_parent=prematch is not None and prematch.offset == AFTER_PARENT,
-            regex=self._pattern("regex"),
+            regex=self._compile_pattern("regex"),
             regex_offset=regex.offset if regex else None,
             order=order,
             plugin=self._plugin,
@@ -302,7 +316,7 @@ class _DecoderReader:
             joins_arrays=self._joins_arrays,
         )
 
-    def _pattern(self, option: str) -> Pattern | None:
+    def _compile_pattern(self, option: str) -> Pattern | None:
         text = self._texts.get(option)
         if text is None:
             return None
@@ -316,10 +330,10 @@ class _DecoderReader:
             self._error(text.line, f"<{option}> does not compile: {error}", f"its type is {text.language}")
             return None
 
-    def _order_words(self) -> tuple[OrderWord, ...]:
+    def _parse_order(self) -> tuple[OrderWord, ...]:
         if self._order is None:
             return ()
-        words = [_word(piece) for piece in _COMMA.split(self._order)]
+        words = [_normalize_word(piece) for piece in _COMMA.split(self._order)]
         if len(words) > MAX_ORDER_WORDS:
             self._error(self._element.line, "too many words in <order>", f"at most {MAX_ORDER_WORDS}")
         if not all(words):
@@ -332,7 +346,7 @@ class _DecoderReader:
         for text, line, is_after_order in self._first_seen:
             marked.clear()  # static fields of several elements add up, dynamic ones do not
             for piece in _COMMA.split(text):
-                word = _word(piece)
+                word = _normalize_word(piece)
                 if not word:
                     self._error(line, "an empty word in <fts>", "separate the names by single commas")
                 elif word in FIRST_SEEN_WORDS:
@@ -340,7 +354,9 @@ class _DecoderReader:
                 elif is_after_order:
                     if not any(o.static is None and o.name.lower() == word.lower() for o in order):
                         self._error(
-                            line, f"{shown(word)!r} in <fts>", "use a field of this decoder's <order>"
+                            line,
+                            f"{printable_excerpt(word)!r} in <fts>",
+                            "use a field of this decoder's <order>",
                         )
                     marked.add(word.lower())
         if not words and not marked:
@@ -351,6 +367,6 @@ class _DecoderReader:
         return FirstSeen(words=frozenset(words), dynamic=dynamic)
 
 
-def _word(piece: bytes) -> bytes:
+def _normalize_word(piece: bytes) -> bytes:
     r"""Return a word of a comma list: without leading blanks, cut at the first blank, `\,` becomes a comma."""
     return piece.lstrip(b" ").partition(b" ")[0].replace(b"\\,", b",")

@@ -132,23 +132,23 @@ _FIRST_BYTES = frozenset(b"<0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ")
 
 def read_header(message: bytes, *, is_decoded: bool = False) -> Header | None:
     """Return the header if it has one of these forms, else None. `is_decoded`: a device's header is not needed."""
-    header = _syslog_header(message)
+    header = _parse_syslog_header(message)
     if header is None and is_decoded:
         return None
     if header is not None:
         program = header.program_name or b""
         if program not in (b"CEF", b"LEEF") and not program[:4].isdigit():
             return header
-    found = _DEVICE.match(message)
-    if found is not None and found.end():
-        return Header(message[found.end() :], found["stamp"], found["host"], None, False)
-    found = _TAGGED.match(message)
-    if found is None:
+    match = _DEVICE.match(message)
+    if match is not None and match.end():
+        return Header(message[match.end() :], match["stamp"], match["host"], None, False)
+    match = _TAGGED.match(message)
+    if match is None:
         return header
-    return Header(message[found.end() :], found["stamp"], found["host"], found["program"], False)
+    return Header(message[match.end() :], match["stamp"], match["host"], match["program"], False)
 
 
-def _syslog_header(message: bytes) -> Header | None:
+def _parse_syslog_header(message: bytes) -> Header | None:
     if not message or message[0] not in _FIRST_BYTES:
         return None
     first = message[:1]
@@ -156,29 +156,29 @@ def _syslog_header(message: bytes) -> Header | None:
         if message[3:4] != b" ":
             return None
     elif message[19:20] == b",":
-        found = _PYTHON.match(message)
-        return None if found is None else Header(message[found.end() :], found[1], None, found[2], True)
+        match = _PYTHON.match(message)
+        return None if match is None else Header(message[match.end() :], match[1], None, match[2], True)
     elif first != b"<" and message[10:11] != b"T" and not message.startswith(b"1 "):
         return None
     relayed = _RELAYED.match(message)
     if relayed is not None:
-        inner = _own_header(message[relayed.end() :])
+        inner = _parse_other_header(message[relayed.end() :])
         if inner is not None:
             return inner
-    return _own_header(message)
+    return _parse_other_header(message)
 
 
-def _own_header(message: bytes) -> Header | None:
-    found = _VERSION_1.match(message)
-    if found is not None:
-        timestamp, host, program = (None if text == b"-" else text for text in found.groups())
-        return Header(message[found.end() :], timestamp, host, program, True)
-    found = _SYSLOG.match(message)
-    if found is None:
-        found = _VSPHERE.match(message)
-        return None if found is None else Header(message[found.end() :], found[1], None, found[2], True)
-    end = found.end()
-    follows_byte = end - found.end("program") != 1  # the same rule as in `predecode` for `prog:text`
+def _parse_other_header(message: bytes) -> Header | None:
+    match = _VERSION_1.match(message)
+    if match is not None:
+        timestamp, host, program = (None if text == b"-" else text for text in match.groups())
+        return Header(message[match.end() :], timestamp, host, program, True)
+    match = _SYSLOG.match(message)
+    if match is None:
+        match = _VSPHERE.match(message)
+        return None if match is None else Header(message[match.end() :], match[1], None, match[2], True)
+    end = match.end()
+    follows_byte = end - match.end("program") != 1  # the same rule as in `predecode` for `prog:text`
     return Header(
-        message[end:], found["stamp"], found["host"], found["program"] or found["lone"], follows_byte
+        message[end:], match["stamp"], match["host"], match["program"] or match["lone"], follows_byte
     )

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 from garrison.analysis.decoders import cjson
-from garrison.analysis.decoders.audit_text import audit_arguments, audit_texts
-from garrison.analysis.decoders.device_formats import FieldPair, event_format_values, named_values
+from garrison.analysis.decoders.audit_text import parse_audit_arguments, parse_audit_texts
+from garrison.analysis.decoders.device_formats import FieldPair, event_format_values, parse_named_values
 from garrison.analysis.decoders.fields import FIELD_NAMES, Name, add_dynamic, add_field, raw_text
 from garrison.analysis.decoders.members import Members
 from garrison.analysis.event import FORWARDED, Event, ForwardedAlert
@@ -64,7 +64,7 @@ def decode_json(event: Event, text: bytes | None, owner: DecoderNode) -> None:
 def _flatten(event: Event, value: Any, owner: DecoderNode) -> None:
     """Add all members as fields, in the order of the text. An own stack replaces recursion."""
     outer: list[tuple[Iterator[tuple[str, Any]], str, dict[str, Name]]] = []
-    members, prefix, known = _members(value), "", FIELD_NAMES.at("")
+    members, prefix, known = _iter_members(value), "", FIELD_NAMES.at("")
     while True:
         for name, member in members:
             kind = type(member)
@@ -72,11 +72,11 @@ def _flatten(event: Event, value: Any, owner: DecoderNode) -> None:
                 shown = member
             elif kind is dict or kind is Members:
                 outer.append((members, prefix, known))
-                members, prefix = _members(member), f"{prefix}{name}."
+                members, prefix = _iter_members(member), f"{prefix}{name}."
                 known = FIELD_NAMES.at(prefix)
                 break
             else:
-                other = _shown(member, owner)
+                other = _format_member(member, owner)
                 if other is None:
                     continue
                 shown = other
@@ -88,11 +88,11 @@ def _flatten(event: Event, value: Any, owner: DecoderNode) -> None:
             members, prefix, known = outer.pop()
 
 
-def _members(value: Any) -> Iterator[tuple[str, Any]]:
+def _iter_members(value: Any) -> Iterator[tuple[str, Any]]:
     return iter(value.items() if type(value) is dict else value)
 
 
-def _shown(member: Any, owner: DecoderNode) -> str | None:
+def _format_member(member: Any, owner: DecoderNode) -> str | None:
     if isinstance(member, str):
         return member
     if member is None:
@@ -100,13 +100,13 @@ def _shown(member: Any, owner: DecoderNode) -> str | None:
     if isinstance(member, bool):
         return "true" if member else "false"
     if isinstance(member, (int, float)):
-        return cjson.number_text(member)
+        return cjson.format_number(member)
     if owner.joins_arrays:
-        return _joined(member) or None
-    return cjson.print_array(member)
+        return _join_elements(member) or None
+    return cjson.format_array(member)
 
 
-def _joined(values: list[Any]) -> str:
+def _join_elements(values: list[Any]) -> str:
     """Return the elements separated by commas, without objects and arrays; empty if the result is too long."""
     pieces: list[str] = []
     size = 0
@@ -128,7 +128,7 @@ def _shown_in_csv(value: float | bool | None) -> str:
         return "null"
     if isinstance(value, bool):
         return "true" if value else "false"
-    return cjson.number_text(value)
+    return cjson.format_number(value)
 
 
 def _fill_static(event: Event, name: str, shown: str) -> bool:
@@ -155,7 +155,7 @@ def decode_envelope(event: Event, text: bytes | None, owner: DecoderNode) -> Non
 
 def decode_named_values(event: Event, text: bytes | None, owner: DecoderNode) -> None:
     """Add the pairs `name=value` as fields."""
-    _add_pairs(event, named_values(text or b""))
+    _add_pairs(event, parse_named_values(text or b""))
 
 
 def decode_event_format(event: Event, text: bytes | None, owner: DecoderNode) -> None:
@@ -190,7 +190,7 @@ _AUDIT_FIELDS = {
 
 def decode_audit(event: Event, text: bytes | None, owner: DecoderNode) -> None:
     """Add the texts of the Linux audit log that may be in hexadecimal digits, and the arguments of a new process."""
-    texts = audit_texts(text or b"")
+    texts = parse_audit_texts(text or b"")
     for name, field in _AUDIT_FIELDS.items():
         if name in texts:
             add_dynamic(event, field, texts[name])
@@ -198,7 +198,7 @@ def decode_audit(event: Event, text: bytes | None, owner: DecoderNode) -> None:
         event.static["data"] = texts[b"exe"]
     if b"acct" in texts:
         event.static["dstuser"] = texts[b"acct"]
-    if arguments := audit_arguments(text or b""):
+    if arguments := parse_audit_arguments(text or b""):
         add_dynamic(event, b"audit.arguments", b" ".join([b'%s="%s"' % pair for pair in arguments.items()]))
 
 
@@ -222,12 +222,12 @@ def decode_sonicwall(event: Event, text: bytes | None, owner: DecoderNode) -> No
     status, category, identity = head.captures
     event.static["status"], event.static["id"] = status, identity
     rest = event.log[head.last :]
-    found = _SONIC_ADDRESSES.extract(rest)
-    if found is None:
+    match = _SONIC_ADDRESSES.extract(rest)
+    if match is None:
         return
-    for name, value in zip(("srcip", "srcport", "dstip", "dstport"), found.captures, strict=True):
+    for name, value in zip(("srcip", "srcport", "dstip", "dstport"), match.captures, strict=True):
         event.static[name] = value
-    tail = rest[found.last :]
+    tail = rest[match.last :]
     after = tail.partition(b" ")[2]
     if after.startswith(b"proto="):
         protocol = _PROTOCOL.match(after, 6)

@@ -72,10 +72,10 @@ def cut_header(message: bytes) -> Header:
     length = len(message)
     if length < 17:
         return Header(message)
-    cut = _dated_cut(seen, length)
+    cut = _date_prefix_length(seen, length)
     if cut:
         return _host_and_program(message, cut)
-    return _other_form(seen, message, length)
+    return _parse_other_form(seen, message, length)
 
 
 def program_key(message: bytes) -> bytes:
@@ -86,18 +86,18 @@ def program_key(message: bytes) -> bytes:
     return message[:PROGRAM_KEY_BYTES]
 
 
-def shown_hostname(full_log: bytes, header_host: bytes | None = None) -> bytes | None:
+def output_hostname(full_log: bytes, header_host: bytes | None = None) -> bytes | None:
     """Return `predecoder.hostname` of outputs. `header_host` is the host in the parsed header.
 
     Without it, the word after the usual date is taken, because stock outputs show that.
     """
     if header_host:
         return None if full_log[4:5] == b"-" and _ADDRESS_NOT_SHOWN.match(full_log) else header_host
-    found = _SHOWN_HOST.match(full_log) if full_log[3:4] == b" " else None
-    return None if found is None or found[1].endswith(b":") else found[1]
+    match = _SHOWN_HOST.match(full_log) if full_log[3:4] == b" " else None
+    return None if match is None or match[1].endswith(b":") else match[1]
 
 
-def _dated_cut(m: bytes, length: int) -> int:
+def _date_prefix_length(m: bytes, length: int) -> int:
     """Return the number of bytes to cut for the forms A to E, 0 if none matches."""
     if m[3] == _BLANK and m[6] == _BLANK and m[9] == _COLON and m[12] == _COLON and m[15] == _BLANK:
         return 16
@@ -105,7 +105,7 @@ def _dated_cut(m: bytes, length: int) -> int:
         if m[10] == _BLANK and m[13] == _COLON and m[16] == _COLON and m[19] == 0x2C:
             return 24
         if length >= 33 and m[10] == _T and m[13] == _COLON and m[16] == _COLON:
-            iso = _iso_cut(m)
+            iso = _iso_prefix_length(m)
             if iso:
                 return iso
     is_numbered = 0x30 <= m[0] <= 0x39
@@ -118,7 +118,7 @@ def _dated_cut(m: bytes, length: int) -> int:
     return 0
 
 
-def _iso_cut(m: bytes) -> int:
+def _iso_prefix_length(m: bytes) -> int:
     if m[22] == _COLON and m[25] == _BLANK:
         return 26
     if m[19] != _DOT:
@@ -144,10 +144,10 @@ def _host_and_program(m: bytes, cut: int) -> Header:
         return _without_solaris_id(header)
     if m[end : end + 1] != b" ":
         return Header(m[start:], timestamp, follows_byte=start > cut)
-    return _program(m, end + 1, timestamp, m[start:end])
+    return _parse_program(m, end + 1, timestamp, m[start:end])
 
 
-def _program(m: bytes, start: int, timestamp: bytes, hostname: bytes) -> Header:
+def _parse_program(m: bytes, start: int, timestamp: bytes, hostname: bytes) -> Header:
     """Parse the rarer forms of a program after a host name."""
     if hostname and m.startswith(hostname + b" ", start):
         usual = _USUAL.match(m, start)  # nginx writes the host itself, and the syslog daemon adds it again
@@ -163,10 +163,10 @@ def _program(m: bytes, start: int, timestamp: bytes, hostname: bytes) -> Header:
             return _without_solaris_id(header)
         return unchanged
     aix = _AIX.match(m, end)
-    return _aix_program(m, start, aix.end(), unchanged) if aix else unchanged
+    return _parse_aix_program(m, start, aix.end(), unchanged) if aix else unchanged
 
 
-def _aix_program(m: bytes, start: int, at: int, header: Header) -> Header:
+def _parse_aix_program(m: bytes, start: int, at: int, header: Header) -> Header:
     name = _NAME.match(m, at)
     end = name.end() if name else at
     if m.startswith(b": ", end):
@@ -194,7 +194,7 @@ def _without_solaris_id(header: Header) -> Header:
     return header
 
 
-def _other_form(m: bytes, message: bytes, length: int) -> Header:
+def _parse_other_form(m: bytes, message: bytes, length: int) -> Header:
     """Parse the forms without host and program."""
     if (
         length >= 28
@@ -213,7 +213,7 @@ def _other_form(m: bytes, message: bytes, length: int) -> Header:
             return Header(message[27:], message[1:25], follows_byte=True)
     if length >= 26 and m[0] == _OPEN and m[1] == _T and m[5] == m[16] == _BLANK:
         if m[10] == m[13] == _DOT and m[19] == _COLON:
-            return _asl(message)
+            return _parse_asl(message)
     if length >= 32 and m[0] == 0x31 and m[1:4].isdigit() and m[13:14].isdigit():
         if m[10] == _DOT and m[14] == _BLANK and (m[21] == _BLANK or m[22] == _BLANK):
             start = 14
@@ -223,7 +223,7 @@ def _other_form(m: bytes, message: bytes, length: int) -> Header:
     return Header(message)
 
 
-def _asl(m: bytes) -> Header:
+def _parse_asl(m: bytes) -> Header:
     """Parse `[Time 2006.12.28 15:53:55 UTC] [Facility auth] [Sender sshd] [PID 483] [Message text] [Host h]`."""
     header = Header(b"", follows_byte=True)
     log_start, log_end = 25, len(m)

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from garrison.analysis.decoders.file import DecoderText
-from garrison.analysis.fault_report import DiagnosticReport, shown
+from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.program import AFTER_REGEX, DecoderForest, DecoderNode
 from garrison.analysis.starter import is_starter
 
@@ -56,16 +56,16 @@ class ForestBuilder:
                 return
             report.error(
                 decoder.line,
-                f"parent {shown(decoder.parent)!r} of decoder {shown(decoder.name)!r} is unknown",
+                f"parent {printable_excerpt(decoder.parent)!r} of decoder {printable_excerpt(decoder.name)!r} is unknown",
                 "define a decoder of that name above this one, without <parent>",
             )
             return
         if not decoder.uses_own_name:
             node.info = replace(node.info, name=decoder.parent)
         for parent in parents:
-            self._adopt(parent, node, decoder, report)
+            self._add_child(parent, node, decoder, report)
 
-    def _adopt(
+    def _add_child(
         self, parent: DecoderNode, node: DecoderNode, decoder: DecoderText, report: DiagnosticReport
     ) -> None:
         earlier = [child for child in parent.children if child.written_name == node.written_name]
@@ -80,20 +80,20 @@ class ForestBuilder:
             if node.prematch is not None or node.first_seen is not None:
                 report.error(
                     decoder.line,
-                    f"decoder {shown(decoder.name)!r} continues an earlier one and has <prematch> or <fts>",
+                    f"decoder {printable_excerpt(decoder.name)!r} continues an earlier one and has <prematch> or <fts>",
                     "use only <regex> or <plugin_decoder>, or another name",
                 )
                 return
-            if any(each.regex is None and each.plugin is None for each in (*earlier, node)):
+            if any(sibling.regex is None and sibling.plugin is None for sibling in (*earlier, node)):
                 report.error(
                     decoder.line,
-                    f"several decoders {shown(decoder.name)!r}, one without <regex>",
+                    f"several decoders {printable_excerpt(decoder.name)!r}, one without <regex>",
                     "add <regex> or <plugin_decoder> to each of them",
                 )
                 return
-            for each in earlier:
-                each.goes_on = True
-        parent.children.insert(_place_among(parent, node, earlier), node)
+            for sibling in earlier:
+                sibling.goes_on = True
+        parent.children.insert(_child_position(parent, node, earlier), node)
 
     def joined(self) -> DecoderForest:
         """Return the roots of both forests, the site's first."""
@@ -101,7 +101,7 @@ class ForestBuilder:
         return DecoderForest(named=site.named + starter.named, unnamed=site.unnamed + starter.unnamed)
 
 
-def _place_among(parent: DecoderNode, node: DecoderNode, earlier: list[DecoderNode]) -> int:
+def _child_position(parent: DecoderNode, node: DecoderNode, earlier: list[DecoderNode]) -> int:
     """Return the position of a new child. Below a starter root, a site's child with `<prematch>` comes before the
     starter's children. One without it stays last, because it would take all lines.
     """

@@ -97,22 +97,22 @@ class Results:
 
     def recall(self, former: FormerStates, agent: bytes, policy_id: str, at: float) -> None:
         """Take over the results that the agent sent to other nodes, or before a restart."""
-        policy = self._policy(agent, policy_id)
+        policy = self._get_or_create_policy(agent, policy_id)
         heard_at, policy.heard_at = policy.heard_at, at
         if at - heard_at <= RECALL_AFTER_S:
             return
-        found = former.policy(agent, policy_id, heard_at, at)
-        if found.hash:
-            policy.hash, policy.file_hash = found.hash[:MAX_TEXT_BYTES], found.file_hash[:MAX_TEXT_BYTES]
-        for check, (result, scan) in found.results.items():
+        stored = former.policy(agent, policy_id, heard_at, at)
+        if stored.hash:
+            policy.hash, policy.file_hash = stored.hash[:MAX_TEXT_BYTES], stored.file_hash[:MAX_TEXT_BYTES]
+        for check, (result, scan) in stored.results.items():
             self.check(agent, policy_id, check, result, scan)
-        self._forget()
+        self._evict_oldest()
 
     def check(
         self, agent: bytes, policy_id: str, check: str, result: str, scan: str
     ) -> tuple[bool, str | None]:
         """Return (True if the result changed, previous result); the second is None for a new check."""
-        policy = self._policy(agent, policy_id)
+        policy = self._get_or_create_policy(agent, policy_id)
         check, result = check[:MAX_TEXT_BYTES], result[:MAX_TEXT_BYTES]
         before = policy.results.get(check)
         if before is None:
@@ -120,7 +120,7 @@ class Results:
                 return False, None
             self._count += 1
         policy.results[check] = (result, scan[:MAX_TEXT_BYTES])
-        self._forget()
+        self._evict_oldest()
         former = before[0] if before is not None else None
         return former != result and not policy.is_silent, former
 
@@ -130,18 +130,20 @@ class Results:
         """Store a summary and return the hash of the previous one. `hashes` belong to the results and to the policy's
         file.
         """
-        policy = self._policy(agent, policy_id)
+        policy = self._get_or_create_policy(agent, policy_id)
         before, is_new_file = policy.hash, policy.file_hash not in ("", hashes[1])
-        policy.hash, policy.file_hash = (each[:MAX_TEXT_BYTES] for each in hashes)
+        policy.hash, policy.file_hash = (digest[:MAX_TEXT_BYTES] for digest in hashes)
         if not is_new_file and self._is_settled(agent, policy_id, policy, at):
             return before
-        policy.is_silent = not policy.results and self.seen.knows(_line(agent, policy_id, policy))
-        self._request(agent, policy_id, policy, (is_first or is_new_file) and not policy.is_silent, at)
+        policy.is_silent = not policy.results and self.seen.knows(
+            _encode_policy_state(agent, policy_id, policy)
+        )
+        self._request_dump(agent, policy_id, policy, (is_first or is_new_file) and not policy.is_silent, at)
         return before
 
     def end_dump(self, agent: bytes, policy_id: str, scan: str, at: float) -> None:
         """Remove the results that are not from this scan, because a dump contains all existing checks."""
-        policy = self._policy(agent, policy_id)
+        policy = self._get_or_create_policy(agent, policy_id)
         gone = [check for check, (_, of_scan) in policy.results.items() if of_scan != scan[:MAX_TEXT_BYTES]]
         for check in gone:
             del policy.results[check]
@@ -150,14 +152,14 @@ class Results:
         if policy.hash and not self._is_settled(agent, policy_id, policy, at):
             if policy.requests < MAX_QUICK_REQUESTS:
                 policy.next_request_at = 0.0
-            self._request(agent, policy_id, policy, False, at)
+            self._request_dump(agent, policy_id, policy, False, at)
 
     def keep_only(self, agent: bytes, policy_ids: set[str]) -> None:
         """Remove all policies of the agent that are not in `policy_ids`."""
         for key in [key for key in self._policies if key[0] == agent and key[1] not in policy_ids]:
             self._count -= len(self._policies.pop(key).results)
 
-    def _policy(self, agent: bytes, policy_id: str) -> AssessedPolicy:
+    def _get_or_create_policy(self, agent: bytes, policy_id: str) -> AssessedPolicy:
         key = agent, policy_id[:MAX_TEXT_BYTES]
         policy = self._policies.get(key)
         if policy is None:
@@ -165,7 +167,7 @@ class Results:
         self._policies.move_to_end(key)
         return policy
 
-    def _forget(self) -> None:
+    def _evict_oldest(self) -> None:
         while self._count > MAX_RESULTS or len(self._policies) > MAX_RESULTS:
             _, oldest = self._policies.popitem(last=False)
             self._count -= len(oldest.results)
@@ -176,10 +178,10 @@ class Results:
         if policy.digest() != policy.hash:
             return False
         policy.requests, policy.next_request_at = 0, 0.0
-        self.seen.add(_line(agent, policy_id, policy), agent, at)
+        self.seen.add(_encode_policy_state(agent, policy_id, policy), agent, at)
         return True
 
-    def _request(
+    def _request_dump(
         self, agent: bytes, policy_id: str, policy: AssessedPolicy, is_first: bool, at: float
     ) -> None:
         if at < policy.next_request_at or not policy_id.isprintable() or ":" in policy_id:
@@ -189,7 +191,7 @@ class Results:
         self._requests.append(DumpRequest(agent.decode("latin-1"), policy_id[:MAX_TEXT_BYTES], is_first))
 
 
-def _line(agent: bytes, policy_id: str, policy: AssessedPolicy) -> bytes:
+def _encode_policy_state(agent: bytes, policy_id: str, policy: AssessedPolicy) -> bytes:
     """Return the state of a policy as a first-seen line."""
     digest = hashlib.sha256(
         f"{policy_id}\0{policy.hash}\0{policy.file_hash}".encode("utf-8", "surrogateescape")

@@ -31,7 +31,7 @@ def decode(event: Event, results: Results, former: FormerStates | None = None) -
     """Fill the event. Raises `NoEvent` if the message is none."""
     message = read_object(event)
     kind = text(member(message, "type"))
-    decoder = _DECODERS.get(kind, _unknown)
+    decoder = _DECODERS.get(kind, _reject_unknown_type)
     event.decoder = DecoderInfo(name=b"sca")
     event.category = "ossec"
     if former is not None and (policy_id := text(member(message, "policy_id"))):
@@ -39,11 +39,11 @@ def decode(event: Event, results: Results, former: FormerStates | None = None) -
     decoder(event, message, results)
 
 
-def _unknown(event: Event, message: Any, results: Results) -> None:
+def _reject_unknown_type(event: Event, message: Any, results: Results) -> None:
     raise NoEvent(f"type {text(member(message, 'type'))[:40]!r}")
 
 
-def _check(event: Event, message: Any, results: Results) -> None:
+def _decode_check(event: Event, message: Any, results: Results) -> None:
     check = member(message, "check")
     scan, policy, policy_id = (text(member(message, name)) for name in ("id", "policy", "policy_id"))
     identity, title = text(member(check, "id")), text(member(check, "title"))
@@ -53,58 +53,63 @@ def _check(event: Event, message: Any, results: Results) -> None:
     is_changed, before = results.check(event.agent_id, policy_id, identity, result, scan)
     if not is_changed:
         return
-    _add(event, "type", "check")
-    _add(event, "scan_id", scan)
-    _add(event, "policy", policy)
-    _add(event, "check.id", identity)
+    _add_field(event, "type", "check")
+    _add_field(event, "scan_id", scan)
+    _add_field(event, "policy", policy)
+    _add_field(event, "check.id", identity)
     for name in _CHECK_TEXTS:
-        _add(event, f"check.{name}", text(member(check, name)))
+        _add_field(event, f"check.{name}", text(member(check, name)))
     for name, value in members(member(check, "compliance")):
-        _add(event, f"check.compliance.{name}", text(value))
-    _add(event, "check.references", text(member(check, "references")))
+        _add_field(event, f"check.compliance.{name}", text(value))
+    _add_field(event, "check.references", text(member(check, "references")))
     for name in _CHECK_LISTS:
         words = [word for word in text(member(check, name)).split(",") if word]
-        _add(event, f"check.{name}", cjson.print_compact(words) if words else "")
-    _add(event, "check.result", result)
-    _add(event, "check.reason", text(member(check, "reason")))
-    _add(event, "check.previous_result", before or "")
+        _add_field(event, f"check.{name}", cjson.format_compact(words) if words else "")
+    _add_field(event, "check.result", result)
+    _add_field(event, "check.reason", text(member(check, "reason")))
+    _add_field(event, "check.previous_result", before or "")
 
 
-def _summary(event: Event, message: Any, results: Results) -> None:
-    said = {name: text(member(message, name)) for name in _SUMMARY_NEEDS}
-    missing = [name for name, value in said.items() if not value]
+def _decode_summary(event: Event, message: Any, results: Results) -> None:
+    summary = {name: text(member(message, name)) for name in _SUMMARY_NEEDS}
+    missing = [name for name, value in summary.items() if not value]
     if missing:
         raise NoEvent(f"a summary without {', '.join(missing)}")
     is_first = bool(text(member(message, "first_scan"))) and text(member(message, "first_scan")) != "0"
     is_forced = member(message, "force_alert") is not None
-    hashes = said["hash"], said["hash_file"]
-    before = results.summary(event.agent_id, said["policy_id"], hashes, is_first, event.at)
-    if not is_forced and (is_first or before == said["hash"]):
+    hashes = summary["hash"], summary["hash_file"]
+    before = results.summary(event.agent_id, summary["policy_id"], hashes, is_first, event.at)
+    if not is_forced and (is_first or before == summary["hash"]):
         return
-    _add(event, "type", "summary")
-    _add(event, "scan_id", said["scan_id"])
-    _add(event, "policy", said["name"])
-    _add(event, "description", text(member(message, "description")))
+    _add_field(event, "type", "summary")
+    _add_field(event, "scan_id", summary["scan_id"])
+    _add_field(event, "policy", summary["name"])
+    _add_field(event, "description", text(member(message, "description")))
     for name in ("policy_id", "passed", "failed", "invalid", "total_checks"):
-        _add(event, name, said[name])
-    _add(event, "score", said["score"].partition(".")[0])
-    _add(event, "file", said["file"])
+        _add_field(event, name, summary[name])
+    _add_field(event, "score", summary["score"].partition(".")[0])
+    _add_field(event, "file", summary["file"])
 
 
-def _policies(event: Event, message: Any, results: Results) -> None:
+def _decode_policies(event: Event, message: Any, results: Results) -> None:
     results.keep_only(event.agent_id, set(texts(member(message, "policies"))[:MAX_POLICIES]))
 
 
-def _dump_end(event: Event, message: Any, results: Results) -> None:
+def _decode_dump_end(event: Event, message: Any, results: Results) -> None:
     policy_id, scan = text(member(message, "policy_id")), text(member(message, "scan_id"))
     if not policy_id or not scan:
         raise NoEvent("a dump_end without policy_id or scan_id")
     results.end_dump(event.agent_id, policy_id, scan, event.at)
 
 
-_DECODERS = {"check": _check, "summary": _summary, "policies": _policies, "dump_end": _dump_end}
+_DECODERS = {
+    "check": _decode_check,
+    "summary": _decode_summary,
+    "policies": _decode_policies,
+    "dump_end": _decode_dump_end,
+}
 
 
-def _add(event: Event, name: str, value: str) -> None:
+def _add_field(event: Event, name: str, value: str) -> None:
     if value:
         add_named(event, f"sca.{name}", value)

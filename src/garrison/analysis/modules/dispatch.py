@@ -81,14 +81,14 @@ class ModuleMemory:
 Decode = Callable[[Event, ModuleMemory], None]
 
 
-def _rootcheck(event: Event, memory: ModuleMemory) -> None:
+def _decode_rootcheck(event: Event, memory: ModuleMemory) -> None:
     event.is_first_seen = memory.rootcheck.is_new(event.agent_id, event.log)
     if event.is_first_seen and memory.former is not None:
         event.is_first_seen = not memory.former.has_finding(event.agent_id, event.log, event.at)
     rootcheck.decode(event)
 
 
-def _ciscat(event: Event, memory: ModuleMemory) -> None:
+def _decode_ciscat(event: Event, memory: ModuleMemory) -> None:
     if event.location.rpartition(b"->")[2] != _CISCAT_PLACE:
         raise NoEvent("not from the CIS-CAT module")
     if not isinstance(member(read_object(event), "type"), str):
@@ -99,9 +99,9 @@ def _ciscat(event: Event, memory: ModuleMemory) -> None:
 
 DECODERS: Mapping[str, Decode] = {
     "8": lambda event, memory: file_integrity.decode(event),
-    "9": _rootcheck,
+    "9": _decode_rootcheck,
     "d": lambda event, memory: inventory.decode(event),
-    "e": _ciscat,
+    "e": _decode_ciscat,
     "f": lambda event, memory: windows_event.decode(event),
     "p": lambda event, memory: configuration_assessment.decode(event, memory.results, memory.former),
 }

@@ -19,7 +19,7 @@ from garrison.analysis.event import DecoderInfo, Event
 from garrison.analysis.modules.module_json import (
     NoEvent,
     StateOnly,
-    encoded,
+    encode_text,
     is_object,
     member,
     members,
@@ -117,7 +117,7 @@ def decode(event: Event) -> None:
     for name, value in change.fields():
         if value:
             add_named(event, name, value)
-    event.full_log = event.log = encoded(change.log())
+    event.full_log = event.log = encode_text(change.log())
     event.size = len(event.log)
     event.extra = change.shown()
 
@@ -131,17 +131,17 @@ class _Change:
         self._data = data
         self._new = member(data, "attributes")
         self._old = member(data, "old_attributes")
-        self.path = self._text("path")
-        self.change = self._text("type")
+        self.path = self._member_text("path")
+        self.change = self._member_text("type")
         self.kind = text(member(self._new, "type"))
         if not self.path or self.change not in _CHANGES or self.kind not in (FILE, KEY, VALUE, "registry"):
             raise NoEvent("no path, change or entry type")
         version = member(data, "version")
         is_indexed = isinstance(version, int | float) and version >= _INDEX_FROM_VERSION
-        if is_indexed and self.kind in (KEY, VALUE) and not self._text("index"):
+        if is_indexed and self.kind in (KEY, VALUE) and not self._member_text("index"):
             raise NoEvent("a registry entry without its index")
 
-    def _text(self, name: str) -> str:
+    def _member_text(self, name: str) -> str:
         return text(member(self._data, name))
 
     def decoder_name(self) -> bytes:
@@ -150,10 +150,14 @@ class _Change:
             return f"syscheck_{self.kind}_{self.change}".encode()
         return _FILE_DECODERS[self.change]
 
-    def _pairs(self) -> Iterator[tuple[Attribute, str, str]]:
+    def _old_and_new_values(self) -> Iterator[tuple[Attribute, str, str]]:
         """Yield (attribute, old text, new text) in the order of the log."""
         for attribute in ATTRIBUTES:
-            yield attribute, _plain(self._old, attribute.name), _plain(self._new, attribute.name)
+            yield (
+                attribute,
+                _attribute_text(self._old, attribute.name),
+                _attribute_text(self._new, attribute.name),
+            )
 
     # fields for rules
 
@@ -161,22 +165,22 @@ class _Change:
         """Yield (name, value) of all dynamic fields, including empty ones."""
         yield "file", self.path
         yield "hard_links", ",".join(texts(member(self._data, "hard_links")))
-        yield "mode", self._text("mode")
-        for attribute, old, new in self._pairs():
+        yield "mode", self._member_text("mode")
+        for attribute, old, new in self._old_and_new_values():
             yield attribute.field, new
             yield f"{attribute.field}_before", old
-        yield "changed_content", self._text("content_changes")
+        yield "changed_content", self._member_text("content_changes")
         yield "changed_fields", ",".join(texts(member(self._data, "changed_attributes")))
         audit = member(self._data, "audit")
         for names in _AUDIT.values():
             for name in names.values():
                 yield name, text(member(audit, name))
-        yield "tag", self._text("tags")
+        yield "tag", self._member_text("tags")
         yield "symbolic_path", text(member(self._new, "symlink_path"))
-        yield "arch", self._text("arch")
-        yield "value_name", self._text("value_name")
+        yield "arch", self._member_text("arch")
+        yield "value_name", self._member_text("value_name")
         yield "value_type", text(member(self._new, "value_type"))
-        yield "hash_full_path", self._text("index")
+        yield "hash_full_path", self._member_text("index")
         yield "entry_type", self.kind
         yield "event_type", self.change
 
@@ -184,23 +188,26 @@ class _Change:
 
     def log(self) -> str:
         """Return the readable log; each line has its line end."""
-        lines = [f"{self._title()} {self.change}"]
+        lines = [f"{self._format_title()} {self.change}"]
         if links := texts(member(self._data, "hard_links")):
-            lines.append(f"Hard links: {_line(','.join(links))}")
-        if mode := self._text("mode"):
-            lines.append(f"Mode: {_line(mode)}")
+            lines.append(f"Hard links: {_escape_line_ends(','.join(links))}")
+        if mode := self._member_text("mode"):
+            lines.append(f"Mode: {_escape_line_ends(mode)}")
         if changed := texts(member(self._data, "changed_attributes")):
-            lines.append(f"Changed attributes: {_line(','.join(changed))}")
+            lines.append(f"Changed attributes: {_escape_line_ends(','.join(changed))}")
         if self.change == "modified":
             lines += [
-                _difference(attribute, _line(old), _line(new))
-                for attribute, old, new in self._pairs()
+                _format_difference(attribute, _escape_line_ends(old), _escape_line_ends(new))
+                for attribute, old, new in self._old_and_new_values()
                 if old and new and old != new
             ]
         return "\n".join(lines) + "\n"
 
-    def _title(self) -> str:
-        path, arch, value = map(_line, (_shortened(self.path), self._text("arch"), self._text("value_name")))
+    def _format_title(self) -> str:
+        path, arch, value = map(
+            _escape_line_ends,
+            (_shorten_path(self.path), self._member_text("arch"), self._member_text("value_name")),
+        )
         if self.kind == KEY:
             return f"Registry Key '{arch} {path}'"
         return f"Registry Value '{arch} {path}\\{value}'" if self.kind == VALUE else f"File '{path}'"
@@ -210,28 +217,28 @@ class _Change:
     def shown(self) -> dict[str, Any]:
         """Return the object `syscheck`."""
         data = self._data
-        found: dict[str, Any] = {
+        syscheck: dict[str, Any] = {
             "path": self.path,
             "hard_links": texts(member(data, "hard_links")),
-            "mode": self._text("mode"),
+            "mode": self._member_text("mode"),
             "symbolic_path": text(member(self._new, "symlink_path")),
-            "arch": self._text("arch"),
-            "value_name": self._text("value_name"),
+            "arch": self._member_text("arch"),
+            "value_name": self._member_text("value_name"),
             "value_type": text(member(self._new, "value_type")),
         }
         for name in _SHOWN_ORDER:
-            found.update(self._shown_pair(_BY_NAME[name]))
-        found |= {
-            "diff": self._text("content_changes"),
-            "tags": [tag for tag in self._text("tags").split(",") if tag],
+            syscheck.update(self._attribute_members(_BY_NAME[name]))
+        syscheck |= {
+            "diff": self._member_text("content_changes"),
+            "tags": [tag for tag in self._member_text("tags").split(",") if tag],
             "changed_attributes": texts(member(data, "changed_attributes")),
             "event": self.change,
-            "audit": self._audit(),
+            "audit": self._audit_object(),
         }
-        return {name: value for name, value in found.items() if value}
+        return {name: value for name, value in syscheck.items() if value}
 
-    def _shown_pair(self, attribute: Attribute) -> Iterator[tuple[str, Any]]:
-        old, new = _value(self._old, attribute.name), _value(self._new, attribute.name)
+    def _attribute_members(self, attribute: Attribute) -> Iterator[tuple[str, Any]]:
+        old, new = _attribute_value(self._old, attribute.name), _attribute_value(self._new, attribute.name)
         name = attribute.shown
         if name == "perm" and is_object(member(self._new, "perm")):
             name = "win_perm"
@@ -240,61 +247,61 @@ class _Change:
         if new:
             yield f"{name}_after", new
 
-    def _audit(self) -> dict[str, dict[str, str]]:
+    def _audit_object(self) -> dict[str, dict[str, str]]:
         audit = member(self._data, "audit")
-        found = {
+        sections = {
             who: {name: value for name, key in names.items() if (value := text(member(audit, key)))}
             for who, names in _AUDIT.items()
         }
-        return {who: values for who, values in found.items() if values}
+        return {who: values for who, values in sections.items() if values}
 
 
-def _line(value: str) -> str:
+def _escape_line_ends(value: str) -> str:
     """Return an agent's value without line ends, because the log's lines are ours."""
     return printable(value, None, keeps=FOREIGN_BYTES)
 
 
-def _difference(attribute: Attribute, old: str, new: str) -> str:
+def _format_difference(attribute: Attribute, old: str, new: str) -> str:
     before, after = attribute.words
     blank = "" if after.startswith((",", "\n")) else " "
     return f"{before} '{old}'{blank}{after} '{new}'"
 
 
-def _shortened(path: str) -> str:
-    raw = encoded(path)
+def _shorten_path(path: str) -> str:
+    raw = encode_text(path)
     if len(raw) <= MAX_PATH_BYTES:
         return path
     half = (MAX_PATH_BYTES - len(_CUT)) // 2
     return raw[:half].decode("utf-8", "ignore") + _CUT + raw[-half:].decode("utf-8", "ignore")
 
 
-def _plain(attributes: Any, name: str) -> str:
+def _attribute_text(attributes: Any, name: str) -> str:
     """Return an attribute as one text."""
     value = member(attributes, name)
     return _permissions_text(value) if name == "perm" and is_object(value) else text(value)
 
 
-def _value(attributes: Any, name: str) -> Any:
+def _attribute_value(attributes: Any, name: str) -> Any:
     """Return an attribute as `syscheck` shows it; empty if there is none."""
     value = member(attributes, name)
     if name == "perm" and is_object(value):
-        return [_permission(entry) for _, entry in members(value) if is_object(entry)]
+        return [_permission_object(entry) for _, entry in members(value) if is_object(entry)]
     if name == "attributes":
         return [word for word in text(value).split(", ") if word]
     if name == "mtime":
-        return _local_time(value)
+        return _format_local_time(value)
     if name == "inode":
         number = text(value)
         return int(number) if number.isascii() and number.isdecimal() and len(number) <= 20 else 0
     return text(value)
 
 
-def _permission(entry: Any) -> dict[str, Any]:
-    found: dict[str, Any] = {"name": text(member(entry, "name"))}
+def _permission_object(entry: Any) -> dict[str, Any]:
+    permission: dict[str, Any] = {"name": text(member(entry, "name"))}
     for right in ("allowed", "denied"):
         if words := [word.upper() for word in texts(member(entry, right))]:
-            found[right] = words
-    return found
+            permission[right] = words
+    return permission
 
 
 def _permissions_text(value: Any) -> str:
@@ -302,7 +309,7 @@ def _permissions_text(value: Any) -> str:
     parts = []
     for _, entry in members(value):
         if is_object(entry):
-            permission = _permission(entry)
+            permission = _permission_object(entry)
             parts += [
                 f"{permission['name']} ({right}): {'|'.join(permission[right])}"
                 for right in ("allowed", "denied")
@@ -311,7 +318,7 @@ def _permissions_text(value: Any) -> str:
     return ", ".join(parts)
 
 
-def _local_time(value: Any) -> str:
+def _format_local_time(value: Any) -> str:
     seconds = text(value)
     if not seconds.isascii() or not seconds.isdecimal() or len(seconds) > 11 or not int(seconds):
         return ""

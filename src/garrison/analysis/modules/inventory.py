@@ -28,7 +28,7 @@ MAX_COLUMNS = 100
 """Columns of an open table."""
 
 
-def _columns(words: str, **renamed: str) -> tuple[tuple[str, str], ...]:
+def _map_columns(words: str, **renamed: str) -> tuple[tuple[str, str], ...]:
     """Return (column, field) in order; `renamed` maps a field to its column if the names differ."""
     return tuple((renamed.get(word, word), word) for word in words.split())
 
@@ -36,11 +36,11 @@ def _columns(words: str, **renamed: str) -> tuple[tuple[str, str], ...]:
 TABLES: dict[str, tuple[str, tuple[tuple[str, str], ...]]] = {
     "ports": (
         "port.",
-        _columns("protocol local_ip local_port remote_ip remote_port tx_queue rx_queue inode state pid process"),
+        _map_columns("protocol local_ip local_port remote_ip remote_port tx_queue rx_queue inode state pid process"),
     ),
     "packages": (
         "program.",
-        _columns(
+        _map_columns(
             "format name priority section size vendor install_time version architecture multiarch source description "
             "location",
             section="groups",
@@ -48,7 +48,7 @@ TABLES: dict[str, tuple[str, tuple[tuple[str, str], ...]]] = {
     ),
     "osinfo": (
         "os.",
-        _columns(
+        _map_columns(
             "hostname architecture name version codename major minor patch build platform sysname release os_release "
             "display_version",
             name="os_name", version="os_version", codename="os_codename", major="os_major", minor="os_minor",
@@ -57,11 +57,11 @@ TABLES: dict[str, tuple[str, tuple[tuple[str, str], ...]]] = {
     ),
     "hwinfo": (
         "hardware.",
-        _columns("serial cpu_name cpu_cores cpu_mhz ram_total ram_free ram_usage", serial="board_serial"),
+        _map_columns("serial cpu_name cpu_cores cpu_mhz ram_total ram_free ram_usage", serial="board_serial"),
     ),
     "processes": (
         "process.",
-        _columns(
+        _map_columns(
             "pid name state ppid utime stime cmd args euser ruser suser egroup rgroup sgroup fgroup priority nice size "
             "vm_size resident share start_time pgrp session nlwp tgid tty processor",
             args="argvs",
@@ -69,17 +69,17 @@ TABLES: dict[str, tuple[str, tuple[tuple[str, str], ...]]] = {
     ),
     "network_iface": (
         "netinfo.iface.",
-        _columns(
+        _map_columns(
             "name adapter type state mtu mac tx_packets rx_packets tx_bytes rx_bytes tx_errors rx_errors tx_dropped "
             "rx_dropped"
         ),
     ),
-    "network_protocol": ("netinfo.proto.", _columns("iface type gateway dhcp metric")),
-    "network_address": ("netinfo.addr.", _columns("iface proto address netmask broadcast")),
-    "hotfixes": ("", _columns("hotfix")),
+    "network_protocol": ("netinfo.proto.", _map_columns("iface type gateway dhcp metric")),
+    "network_address": ("netinfo.addr.", _map_columns("iface proto address netmask broadcast")),
+    "hotfixes": ("", _map_columns("hotfix")),
     "groups": (
         "group.",
-        _columns(
+        _map_columns(
             "group_id group_name group_description group_id_signed group_uuid group_is_hidden group_users"
         ),
     ),
@@ -111,13 +111,13 @@ def decode(event: Event) -> None:
     event.decoder = DecoderInfo(name=b"syscollector")
     event.category = "ossec"
     add_named(event, "type", kind)
-    for name, value in _fields(table, row):
+    for name, value in _row_fields(table, row):
         if value:
             add_named(event, name, value)
     add_named(event, "operation_type", operation)
 
 
-def _fields(table: str, row: Any) -> list[tuple[str, str]]:
+def _row_fields(table: str, row: Any) -> list[tuple[str, str]]:
     if table in OPEN_TABLES:
         prefix = OPEN_TABLES[table]
         columns = [(name, value) for name, value in members(row) if name not in _NOT_SHOWN]
@@ -125,15 +125,17 @@ def _fields(table: str, row: Any) -> list[tuple[str, str]]:
     if table not in TABLES:
         raise NoEvent(f"table {table[:40]!r}")
     prefix, names = TABLES[table]
-    return [(prefix + name, _shown(table, name, _column(row, column, name))) for column, name in names]
+    return [
+        (prefix + name, _format_value(table, name, _column_text(row, column, name))) for column, name in names
+    ]
 
 
-def _column(row: Any, column: str, name: str) -> str:
+def _column_text(row: Any, column: str, name: str) -> str:
     value = text(member(row, column))
     if not value and name == "release":
         value = text(member(row, "release_version"))
     return value
 
 
-def _shown(table: str, name: str, value: str) -> str:
+def _format_value(table: str, name: str, value: str) -> str:
     return _PROTOCOLS.get(value, value) if table == "network_address" and name == "proto" else value

@@ -49,7 +49,7 @@ def member(value: Any, name: str) -> Any:
     """Return the first member with that name; None if there is none."""
     if isinstance(value, dict):
         return value.get(name)
-    return next((each for key, each in members(value) if key == name), None)
+    return next((member_value for key, member_value in members(value) if key == name), None)
 
 
 def text(value: Any) -> str:
@@ -67,9 +67,9 @@ def text(value: Any) -> str:
 
 def texts(value: Any) -> list[str]:
     """Return the texts of an array without its other elements."""
-    return [each for each in value if isinstance(each, str)] if isinstance(value, list) else []
+    return [element for element in value if isinstance(element, str)] if isinstance(value, list) else []
 
 
-def encoded(value: str) -> bytes:
+def encode_text(value: str) -> bytes:
     """Return the text in the bytes of a field."""
     return value.encode("utf-8", "surrogateescape")

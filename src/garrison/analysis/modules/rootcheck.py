@@ -45,5 +45,5 @@ def title_of(log: bytes) -> bytes:
 
 def file_of(log: bytes) -> bytes:
     """Return the file that the text names; empty if there is none."""
-    found = _NAMED_FILE.search(log) or _QUOTED_FILE.search(log)
-    return found[1] if found else b""
+    match = _NAMED_FILE.search(log) or _QUOTED_FILE.search(log)
+    return match[1] if match else b""

@@ -22,7 +22,7 @@ from garrison.analysis.decoders import cjson
 from garrison.analysis.decoders.fields import add_members
 from garrison.analysis.decoders.plugins import decode_json
 from garrison.analysis.event import DecoderInfo, Event
-from garrison.analysis.modules.module_json import NoEvent, encoded, member, read_object
+from garrison.analysis.modules.module_json import NoEvent, encode_text, member, read_object
 from garrison.analysis.modules.windows_audit import CATEGORIES, CHANGES, SUBCATEGORIES
 from garrison.analysis.program import DecoderNode
 
@@ -64,7 +64,7 @@ def decode(event: Event) -> None:
     try:
         log = orjson.dumps({"win": sections})
     except TypeError:  # the message text is not valid UTF-8
-        log = encoded(cjson.print_compact({"win": sections}))
+        log = encode_text(cjson.format_compact({"win": sections}))
         decode_json(event, log, _NODE)
     else:
         for name, section in sections.items():
@@ -85,17 +85,17 @@ def _read_xml(text: str) -> tuple[Element, int]:
     Windows writes some characters that XML forbids. Such events are repaired and parsed again.
     """
     try:
-        return _parsed(text.encode()), 0
+        return _parse_tree(text.encode()), 0
     except (expat.ExpatError, UnicodeEncodeError):
         text = _BARE.sub(lambda found: "&amp;" if found[0] == "&" else "&lt;", text)
-        repaired, replaced = _NOT_IN_XML.subn("\ufffd", _REFERENCE.sub(_allowed, text))
+        repaired, replaced = _NOT_IN_XML.subn("\ufffd", _REFERENCE.sub(_replace_forbidden_reference, text))
     try:
-        return _parsed(repaired.encode()), replaced
+        return _parse_tree(repaired.encode()), replaced
     except expat.ExpatError as error:
         raise NoEvent(f"XML: {error}") from error
 
 
-def _allowed(reference: re.Match[str]) -> str:
+def _replace_forbidden_reference(reference: re.Match[str]) -> str:
     """Return the reference unchanged, or the character itself if XML forbids it."""
     code = int(reference[1], 16) if reference[1] else int(reference[2])
     if code > sys.maxunicode:
@@ -103,7 +103,7 @@ def _allowed(reference: re.Match[str]) -> str:
     return chr(code) if _NOT_IN_XML.match(chr(code)) else reference[0]
 
 
-def _parsed(text: bytes) -> Element:
+def _parse_tree(text: bytes) -> Element:
     """Return the tree, with all text of an element in `text`. The handlers are C code, and ignore namespaces."""
     builder = TreeBuilder()
     parser = expat.ParserCreate()
@@ -136,11 +136,11 @@ def _win_object(root: Element, message: str | None) -> Sections:
     shown: Sections = {}
     for section in root:
         if section.tag == "System":
-            shown["system"] = _system(section, message)
+            shown["system"] = _read_system_section(section, message)
         elif section.tag == "EventData":
-            shown["eventdata"] = _event_data(section)
+            shown["eventdata"] = _read_event_data(section)
         else:
-            _other(section, shown)
+            _add_other_section(section, shown)
     return {name: value for name, value in shown.items() if value}
 
 
@@ -155,7 +155,7 @@ _SYSTEM_NAMES: Final = {
 }
 
 
-def _system(section: Element, message: str | None) -> dict[str, str]:
+def _read_system_section(section: Element, message: str | None) -> dict[str, str]:
     shown: dict[str, str] = {}
     for element in section:
         tag = element.tag
@@ -166,13 +166,13 @@ def _system(section: Element, message: str | None) -> dict[str, str]:
         elif tag not in _DROPPED and (text := element.text):
             shown[_SYSTEM_NAMES.get(tag) or _lower_first(tag)] = text
     if "level" in shown and "keywords" in shown:
-        shown["severityValue"] = severity(shown["level"], shown["keywords"])
+        shown["severityValue"] = severity_name(shown["level"], shown["keywords"])
     if message is not None:
         shown["message"] = f'"{message}"'
     return shown
 
 
-def severity(level: str, keywords: str) -> str:
+def severity_name(level: str, keywords: str) -> str:
     """Return the name of a level. For level 0, two bits of the keywords decide."""
     if level != "0":
         return _LEVELS.get(level, "UNKNOWN")
@@ -185,7 +185,7 @@ def severity(level: str, keywords: str) -> str:
     return "AUDIT_SUCCESS" if bits & _AUDIT_SUCCESS else "UNKNOWN"
 
 
-def _event_data(section: Element) -> dict[str, str]:
+def _read_event_data(section: Element) -> dict[str, str]:
     shown: dict[str, str] = {}
     unnamed: list[str] = []
     for element in section:
@@ -219,7 +219,7 @@ def _add_policy_names(shown: dict[str, str]) -> None:
             shown["auditPolicyChanges"] = ", ".join(words)
 
 
-def _other(section: Element, shown: Sections) -> None:
+def _add_other_section(section: Element, shown: Sections) -> None:
     """Add `UserData` and similar sections: objects named after their inner elements."""
     for element in section:
         if len(element):

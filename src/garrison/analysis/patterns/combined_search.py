@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from garrison.analysis.patterns.linear import Finder, finder
+from garrison.analysis.patterns.linear import Finder, compile_finder
 from garrison.analysis.patterns.pattern import Pattern
 
 MIN_TRIALS: Final = 256
@@ -27,7 +27,7 @@ class CombinedSearch:
     __slots__ = ("_find", "_found", "_searched")
 
     def __init__(self, patterns: Sequence[Pattern]) -> None:
-        self._find = _joined(patterns)
+        self._find = _compile_combined(patterns)
         self._searched = self._found = 0
 
     def excludes(self, log: bytes) -> bool:
@@ -44,8 +44,8 @@ class CombinedSearch:
         return False
 
 
-def _joined(patterns: Sequence[Pattern]) -> Finder | None:
+def _compile_combined(patterns: Sequence[Pattern]) -> Finder | None:
     """Return the search; None if RE2 is missing or cannot express one of the patterns."""
     sources = [pattern.loose() for pattern in patterns]
     known = [source for source in sources if source is not None]
-    return finder(b"|".join(known)) if known and len(known) == len(sources) else None
+    return compile_finder(b"|".join(known)) if known and len(known) == len(sources) else None

@@ -36,19 +36,19 @@ _EXCEPTIONS = re.compile(rb"\{,|\[:\^|\(\?[a-zA-Z]*[xJn]")
 """Syntax that PCRE2 and RE2 interpret alike, and exceptions that only look like it."""
 
 
-def finder(source: bytes) -> Finder | None:
+def compile_finder(source: bytes) -> Finder | None:
     r"""Return the search function for an expression over bytes; None if RE2 cannot compile it. `\Z` is the end of the
     text.
     """
-    compiled = _compiled(source.replace(rb"\Z", rb"\z"), is_dot_all=True, captures=False)
+    compiled = _compile_re2(source.replace(rb"\Z", rb"\z"), is_dot_all=True, captures=False)
     if compiled is None:
         return None
     return _direct_finder(compiled) or _plain_finder(compiled)
 
 
-def utf8_finder(source: bytes) -> Finder | None:
+def compile_utf8_finder(source: bytes) -> Finder | None:
     """Return the search function for an expression in RE2's own syntax over valid UTF-8; None if RE2 refuses it."""
-    compiled = _compiled(source, is_dot_all=False, captures=False, is_utf8=True)
+    compiled = _compile_re2(source, is_dot_all=False, captures=False, is_utf8=True)
     return None if compiled is None else _direct_finder(compiled) or _plain_finder(compiled)
 
 
@@ -56,8 +56,8 @@ def _plain_finder(compiled: Any) -> Finder:
     search = compiled.search
 
     def find(subject: bytes) -> int:
-        found = search(subject)
-        return -1 if found is None else int(found.start())
+        match = search(subject)
+        return -1 if match is None else int(match.start())
 
     return find
 
@@ -85,7 +85,7 @@ def search_like_pcre2(source: bytes) -> Search | None:
     """
     if not _has_common_syntax(source):
         return None
-    compiled = _compiled(source, is_dot_all=False, captures=True)
+    compiled = _compile_re2(source, is_dot_all=False, captures=True)
     return None if compiled is None else cast(Search, compiled.search)
 
 
@@ -102,7 +102,7 @@ def _has_common_syntax(source: bytes) -> bool:
     return _COMMON_SYNTAX.fullmatch(source) is not None and _EXCEPTIONS.search(source) is None
 
 
-def _compiled(source: bytes, *, is_dot_all: bool, captures: bool, is_utf8: bool = False) -> Any:
+def _compile_re2(source: bytes, *, is_dot_all: bool, captures: bool, is_utf8: bool = False) -> Any:
     """Return RE2's pattern; None if there is none."""
     if re2 is None:
         return None

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from garrison.analysis.patterns import work_limit
-from garrison.analysis.patterns.linear import Finder, finder
+from garrison.analysis.patterns.linear import Finder, compile_finder
 
 Test = Callable[[bytes], bool]
 
@@ -53,10 +53,13 @@ def compile_match(source: bytes) -> OsMatch:
     """Compile a pattern; every text is valid."""
     is_negated = source.startswith(b"!")
     body = source[1:] if is_negated else source
-    choices = tuple(_choice(text) for text in body.lower().split(b"|"))
+    choices = tuple(_parse_alternative(text) for text in body.lower().split(b"|"))
     plain = _plain_test(choices)
     return OsMatch(
-        source=source, is_negated=is_negated, choices=choices, test=_negation(plain) if is_negated else plain
+        source=source,
+        is_negated=is_negated,
+        choices=choices,
+        test=_negate_test(plain) if is_negated else plain,
     )
 
 
@@ -75,14 +78,14 @@ def compile_word_match(source: bytes) -> Test:
     return test
 
 
-def _choice(text: bytes) -> OsMatchAlternative:
+def _parse_alternative(text: bytes) -> OsMatchAlternative:
     at_start = text.startswith(b"^")
     rest = text[1:] if at_start else text
     at_end = rest.endswith(b"$")
     return OsMatchAlternative(text=rest[:-1] if at_end else rest, at_start=at_start, at_end=at_end)
 
 
-def _negation(test: Test) -> Test:
+def _negate_test(test: Test) -> Test:
     return lambda subject: not test(subject)
 
 
@@ -114,7 +117,7 @@ def _mixed_test(source: bytes, parts: tuple[bytes, ...]) -> Test:
         nonlocal find
         if len(subject) <= work_limit.LONG_BYTES or not parts:
             return search(subject.lower()) is not None
-        find = find or finder(source)
+        find = find or compile_finder(source)
         if find is None:
             return search(subject.lower()) is not None
         return find(subject.lower()) >= 0

@@ -73,18 +73,18 @@ class TranslatedRegex:
 
     def loose(self) -> re.Pattern[bytes] | None:
         """Compile the expression that matches at least where the walk does."""
-        return _compiled(self.loose_source)
+        return _compile_optional(self.loose_source)
 
     def strict(self) -> re.Pattern[bytes] | None:
         """Compile the expression for one attempt of the walk."""
-        return _compiled(self._strict_source)
+        return _compile_optional(self._strict_source)
 
     def begin(self) -> re.Pattern[bytes] | None:
         """Compile the expression for the first position of an attempt."""
-        return _compiled(self._begin_source)
+        return _compile_optional(self._begin_source)
 
 
-def _compiled(source: bytes | None) -> re.Pattern[bytes] | None:
+def _compile_optional(source: bytes | None) -> re.Pattern[bytes] | None:
     return None if source is None else re.compile(source, _FLAGS)
 
 
@@ -98,7 +98,7 @@ def translate(alternative: OsRegexAlternative) -> TranslatedRegex:
         is_exact=_is_exact(alternative, solid),
         strict=_strict_expression(alternative),
         begin=_begin_expression(alternative, solid),
-        tail=_tail(alternative),
+        tail=_classify_tail(alternative),
     )
 
 
@@ -108,7 +108,7 @@ def _has_neighboring_parens(alternative: OsRegexAlternative) -> bool:
 
 
 @cache
-def _set(members: frozenset[int]) -> bytes:
+def _format_byte_class(members: frozenset[int]) -> bytes:
     """Return a bracket expression, or a shorter equal form."""
     if members == ALL or len(members) == 256:
         return b"."
@@ -127,11 +127,11 @@ def _set(members: frozenset[int]) -> bytes:
     return b"[" + b"".join(ranges) + b"]"
 
 
-def _piece(item: OsRegexItem, suffix: bytes = b"") -> bytes:
-    return _set(item.members) + {PLUS: b"+", STAR: b"*"}.get(item.kind, b"") + suffix
+def _translate_item(item: OsRegexItem, suffix: bytes = b"") -> bytes:
+    return _format_byte_class(item.members) + {PLUS: b"+", STAR: b"*"}.get(item.kind, b"") + suffix
 
 
-def _next_solid(items: tuple[OsRegexItem, ...], at: int) -> int:
+def _next_matching_item(items: tuple[OsRegexItem, ...], at: int) -> int:
     """Return the index of the item after a repetition at `at`, without a parenthesis; the item count if there is none."""
     after = at + 1
     if after < len(items) and items[after].kind == PAREN:
@@ -143,7 +143,7 @@ def _is_stale_prone(alternative: OsRegexAlternative) -> bool:
     """Return True if a repetition can end by giving its byte to a ONE item: "seen" then stays set."""
     items = alternative.items
     for at, item in enumerate(items):
-        after = _next_solid(items, at)
+        after = _next_matching_item(items, at)
         if item.kind >= PLUS and after < len(items) and items[after].kind == ONE:
             if item.members & items[after].members:
                 return True
@@ -180,7 +180,7 @@ def loose_expression(alternative: OsRegexAlternative, *, keeps_start: bool = Tru
             OsRegexItem(STAR, item.members) if _may_be_skipped_at_end(solid, at) else item
             for at, item in enumerate(solid)
         ]
-    pieces = [_piece(item) for item in solid]
+    pieces = [_translate_item(item) for item in solid]
     if _may_lack_its_single(solid) or (is_prone and len(solid) > 1 and solid[-1].kind == STAR):
         pieces[-2] = b"(?:" + pieces[-2] + rb"|\Z)"
     start = rb"\A" if alternative.at_start and keeps_start else b""
@@ -199,7 +199,7 @@ def _may_lack_its_single(solid: list[OsRegexItem]) -> bool:
 
 def _is_exact(alternative: OsRegexAlternative, solid: list[OsRegexItem]) -> bool:
     for at, item in enumerate(solid):
-        if item.kind >= PLUS and item.members & _may_follow(solid, at):
+        if item.kind >= PLUS and item.members & _following_bytes(solid, at):
             return False
         if _may_be_skipped_at_end(solid, at):
             return False
@@ -213,16 +213,16 @@ def _is_exact(alternative: OsRegexAlternative, solid: list[OsRegexItem]) -> bool
     return len(solid) == 1 or solid[1].kind <= ONE
 
 
-def _may_follow(solid: list[OsRegexItem], at: int) -> frozenset[int]:
-    found: frozenset[int] = frozenset()
+def _following_bytes(solid: list[OsRegexItem], at: int) -> frozenset[int]:
+    following: frozenset[int] = frozenset()
     for item in solid[at + 1 :]:
-        found |= item.members
+        following |= item.members
         if item.kind != STAR:
             break
-    return found
+    return following
 
 
-def _tail(alternative: OsRegexAlternative) -> TailClass | None:
+def _classify_tail(alternative: OsRegexAlternative) -> TailClass | None:
     items = alternative.items
     if items[-1].kind >= PLUS:
         return TailClass(items[-1].kind == PLUS, False)
@@ -245,16 +245,16 @@ def _strict_expression(alternative: OsRegexAlternative) -> bytes | None:
             pieces.append(b"(" if item.index % 2 == 0 else b")")
             continue
         if item.kind <= ONE:
-            pieces.append(_set(item.members))
+            pieces.append(_format_byte_class(item.members))
             continue
         if is_stale:
             return None
-        after = _next_solid(items, at)
+        after = _next_matching_item(items, at)
         is_tail = after == len(items)
         if is_tail and item.kind == STAR and shared:
             return None
         following = frozenset() if is_tail else items[after].members
-        run = _run(item, following, shared)
+        run = _repetition_expression(item, following, shared)
         pieces.append(b"(" + run + b")" if is_tail else run)
         shared = item.members & following if not is_tail and items[after].kind >= PLUS else frozenset()
         is_stale = bool(not is_tail and items[after].kind == ONE and item.members & following)
@@ -262,14 +262,14 @@ def _strict_expression(alternative: OsRegexAlternative) -> bytes | None:
     return start + b"".join(pieces) + (rb"\Z" if alternative.at_end else b"")
 
 
-def _run(item: OsRegexItem, following: frozenset[int], shared: frozenset[int]) -> bytes:
+def _repetition_expression(item: OsRegexItem, following: frozenset[int], shared: frozenset[int]) -> bytes:
     """Return the expression of a repetition. `shared` bytes may have entered it from the repetition before."""
-    members = _set(item.members)
+    members = _format_byte_class(item.members)
     stays = item.members - following
-    rest = _set(stays) + b"*+" if stays else b""
+    rest = _format_byte_class(stays) + b"*+" if stays else b""
     if item.kind == PLUS:
         return members + rest if following & item.members else members + b"++"
-    entered = _set(shared) + b"?+" if shared else b""
+    entered = _format_byte_class(shared) + b"?+" if shared else b""
     return entered + rest
 
 
@@ -278,12 +278,12 @@ def _begin_expression(alternative: OsRegexAlternative, solid: list[OsRegexItem])
     if alternative.at_start or solid[0].kind == STAR:
         return None
     if solid[0].kind == PLUS:
-        return _set(solid[0].members)
+        return _format_byte_class(solid[0].members)
     pieces: list[bytes] = []
     for item in solid:
         if item.kind > ONE:
             break
-        pieces.append(_set(item.members))
+        pieces.append(_format_byte_class(item.members))
     return b"".join(pieces)
 
 

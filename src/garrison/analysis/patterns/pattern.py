@@ -39,7 +39,7 @@ class Pattern:
         raise NotImplementedError
 
     def loose(self) -> bytes | None:
-        """Return an expression for `linear.finder` that matches at least where this pattern does; None if none is
+        """Return an expression for `linear.compile_finder` that matches at least where this pattern does; None if none is
         known.
         """
         return None

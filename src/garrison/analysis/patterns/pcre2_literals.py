@@ -35,22 +35,22 @@ def required_literals(source: bytes) -> frozenset[bytes]:
     """Return lower-case texts of which every match contains at least one; empty if none is known."""
     reader = _LiteralReader(source)
     try:
-        found = reader.alternation(0)
+        literals = reader.alternation(0)
     except _Unknown:
         return frozenset()
-    if reader.at != len(source) or found is None:
+    if reader.at != len(source) or literals is None:
         return frozenset()
-    return found
+    return literals
 
 
 def listed_words(source: bytes) -> frozenset[bytes] | None:
     """Return all lower-case texts that a pattern like `^(?:4624|4625)$` may match; None for other patterns."""
-    found = _WORD_LIST.fullmatch(source)
-    if found is None:
+    match = _WORD_LIST.fullmatch(source)
+    if match is None:
         return None
     # `$` also matches in front of a final newline.
     return frozenset(
-        word + end for word in (found[1] or found[2]).lower().split(b"|") for end in (b"", b"\n")
+        word + end for word in (match[1] or match[2]).lower().split(b"|") for end in (b"", b"\n")
     )
 
 
@@ -63,43 +63,43 @@ class _LiteralReader:
         """Return one text for each branch; None if a branch has none."""
         if depth > MAX_DEPTH:
             raise _Unknown
-        found: frozenset[bytes] | None = self._branch(depth)
+        literals: frozenset[bytes] | None = self._read_branch(depth)
         while self._source.startswith(b"|", self.at):
             self.at += 1
-            other = self._branch(depth)
-            found = None if found is None or other is None else found | other
-        return None if found is None or len(found) > MAX_LITERALS else found
+            other = self._read_branch(depth)
+            literals = None if literals is None or other is None else literals | other
+        return None if literals is None or len(literals) > MAX_LITERALS else literals
 
-    def _branch(self, depth: int) -> frozenset[bytes] | None:
+    def _read_branch(self, depth: int) -> frozenset[bytes] | None:
         best: frozenset[bytes] | None = None
         run = b""
         while self.at < len(self._source) and self._source[self.at] not in b"|)":
-            piece = self._piece(depth)
-            minimum = self._quantifier()
+            piece = self._read_atom(depth)
+            minimum = self._read_quantifier()
             if isinstance(piece, bytes) and minimum is None:
                 run += piece
                 continue
             if isinstance(piece, bytes):
-                best = _better(best, frozenset({run + piece if minimum else run}))
+                best = _pick_more_selective(best, frozenset({run + piece if minimum else run}))
                 run = b""
                 continue
-            best = _better(best, frozenset({run}))
+            best = _pick_more_selective(best, frozenset({run}))
             run = b""
             if piece is not None and minimum != 0:
-                best = _better(best, piece)
-        return _better(best, frozenset({run}))
+                best = _pick_more_selective(best, piece)
+        return _pick_more_selective(best, frozenset({run}))
 
-    def _piece(self, depth: int) -> bytes | frozenset[bytes] | None:
+    def _read_atom(self, depth: int) -> bytes | frozenset[bytes] | None:
         """Return a literal byte, the texts of a group, or None for anything else."""
         source, at = self._source, self.at
         byte = source[at : at + 1]
         if byte == b"\\":
-            return self._escape()
+            return self._read_escape()
         if byte == b"[":
             self._skip(_CLASS)
             return None
         if byte == b"(":
-            return self._group(depth)
+            return self._read_group(depth)
         if byte in (b".", b"^", b"$"):
             self.at += 1
             return None
@@ -108,7 +108,7 @@ class _LiteralReader:
         self.at += 1
         return byte.lower()
 
-    def _escape(self) -> bytes | None:
+    def _read_escape(self) -> bytes | None:
         after = self._source[self.at + 1 : self.at + 2]
         if after and not after.isalnum() and after < b"\x80":
             self.at += 2
@@ -117,39 +117,39 @@ class _LiteralReader:
         return None
 
     def _skip(self, what: re.Pattern[bytes]) -> None:
-        found = what.match(self._source, self.at)
-        if found is None:
+        match = what.match(self._source, self.at)
+        if match is None:
             raise _Unknown
-        self.at = found.end()
+        self.at = match.end()
 
-    def _group(self, depth: int) -> frozenset[bytes] | None:
+    def _read_group(self, depth: int) -> frozenset[bytes] | None:
         for what in (_COMMENT, _FLAGS):
             if what.match(self._source, self.at):
                 self._skip(what)
                 return None
         is_look = _LOOK_HEAD.match(self._source, self.at) is not None
         self._skip(_LOOK_HEAD if is_look else _GROUP_HEAD)
-        found = self.alternation(depth + 1)
+        literals = self.alternation(depth + 1)
         if not self._source.startswith(b")", self.at):
             raise _Unknown
         self.at += 1
-        return None if is_look else found
+        return None if is_look else literals
 
-    def _quantifier(self) -> int | None:
+    def _read_quantifier(self) -> int | None:
         """Return the minimum count of a quantifier at this position, None without a quantifier."""
-        found = _QUANTIFIER.match(self._source, self.at)
-        if found is None:
+        match = _QUANTIFIER.match(self._source, self.at)
+        if match is None:
             return None
-        text = found[0]
+        text = match[0]
         if text == b"{}" or text.startswith(b"{,"):
             raise _Unknown  # a count or a plain text, depending on the version of PCRE2
-        self.at = found.end()
-        if found[1] is not None:
-            return int(found[1])
+        self.at = match.end()
+        if match[1] is not None:
+            return int(match[1])
         return 1 if text.startswith(b"+") else 0
 
 
-def _better(one: frozenset[bytes] | None, other: frozenset[bytes]) -> frozenset[bytes] | None:
+def _pick_more_selective(one: frozenset[bytes] | None, other: frozenset[bytes]) -> frozenset[bytes] | None:
     """Return the more selective set: its shortest text is longer, or it has fewer texts."""
     if b"" in other:
         return one

@@ -55,8 +55,8 @@ class Matcher:
     def search(self, subject: bytes) -> Match | None:
         """Return the leftmost match."""
         if _match is None or self._code is None:
-            found = self._search(subject)
-            return None if found is None else Match(found.end(), list(found.groups()))
+            match = self._search(subject)
+            return None if match is None else Match(match.end(), list(match.groups()))
         data = _match(self._code, subject, len(subject), 0, _CONTEXT, 0)[0]
         if data is None:
             return None

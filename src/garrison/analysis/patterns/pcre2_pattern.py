@@ -48,32 +48,34 @@ class Pcre2Pattern(Pattern):
         self._is_linear_made = False
         self._is_cheap = False
 
-    def _counted(self, length: int) -> Any:
+    def _compile_with_limit(self, length: int) -> Any:
         """Return the pattern with a limit for subjects of about `length` bytes.
 
         It runs without PCRE2's JIT compiler, because JIT code counts few of its steps and may run for minutes.
         """
         size = 1 << length.bit_length()
-        found = self._by_size.get(size)
-        if found is None:
+        compiled = self._by_size.get(size)
+        if compiled is None:
             limit = max(2 * size, MAX_SCANNED_AT_A_PLACE // size)
-            found = self._by_size[size] = pcre2.compile(b"(*LIMIT_MATCH=%d)" % limit + self.source, jit=False)
-        return found
+            compiled = self._by_size[size] = pcre2.compile(
+                b"(*LIMIT_MATCH=%d)" % limit + self.source, jit=False
+            )
+        return compiled
 
     def _match_long(self, subject: bytes) -> Match | None:
         """Return the match for a long subject; None also if the search was stopped."""
         try:
             if WORK_LIMIT.is_spent():
                 raise SearchGivenUp
-            found = self._search_long(subject)
+            match = self._search_long(subject)
         except (pcre2.LibraryError, SearchGivenUp):
             WORK_LIMIT.cut()
             return None
-        return None if found is None else Match(found.end(), list(found.groups()))
+        return None if match is None else Match(match.end(), list(match.groups()))
 
     def _search_long(self, subject: bytes) -> Any:
         required = self.required()
-        if required and not _holds_any(LOWER_CASE.lowered(subject), required):
+        if required and not _contains_any(LOWER_CASE.lowered(subject), required):
             return None
         if not self._is_linear_made:
             self._linear = search_like_pcre2(self.source)
@@ -82,15 +84,15 @@ class Pcre2Pattern(Pattern):
         linear = self._linear
         if linear is not None and b"\v" not in subject and not subject.endswith(b"\n"):
             return linear(subject)
-        counted = self._counted(len(subject))
+        counted = self._compile_with_limit(len(subject))
         if self._is_cheap:
             return counted.search(subject)
         for start in range(len(subject) + 1):
             if WORK_LIMIT.is_spent():
                 raise SearchGivenUp
-            found = counted.match(subject, start)
-            if found is not None:
-                return found
+            match = counted.match(subject, start)
+            if match is not None:
+                return match
         return None
 
     def test(self, subject: bytes) -> bool:
@@ -156,7 +158,7 @@ def _is_cheap(source: bytes) -> bool:
     return not any(byte in b"*+{" for byte in plain)
 
 
-def _holds_any(low: bytes, texts: frozenset[bytes]) -> bool:
+def _contains_any(low: bytes, texts: frozenset[bytes]) -> bool:
     for text in texts:  # noqa: SIM110 - a generator costs more than the searches
         if low.find(text) >= 0:
             return True

@@ -89,22 +89,22 @@ class LogScanner:
         """Return the numbers of the text sets that occur in `log`; None if Hyperscan aborted: then all patterns are
         tried.
         """
-        found: set[int] = set()
+        hits: set[int] = set()
         if self._scan is not None:
             try:
                 # positional arguments, because names cost a fifth of a scan
-                self._scan(log, _note, 0, found, self._scratch)
+                self._scan(log, _record_hit, 0, hits, self._scratch)
             except hyperscan.error:
                 self.failures += 1
                 return None
-        return found
+        return hits
 
 
 def _is_useful(text: bytes) -> bool:
     return b"\0" not in text and (len(text) >= MIN_TEXT_BYTES or text in RARE_BYTES)
 
 
-def _note(number: int, start: int, end: int, flags: int, found: set[int]) -> None:
+def _record_hit(number: int, start: int, end: int, flags: int, found: set[int]) -> None:
     found.add(number)
 
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from garrison.analysis.patterns import work_limit
-from garrison.analysis.patterns.linear import Finder, finder
+from garrison.analysis.patterns.linear import Finder, compile_finder
 from garrison.analysis.patterns.osregex_translation import (
     TranslatedRegex,
     first_members,
@@ -66,19 +66,19 @@ class RegexPattern(Pattern):
     def test(self, subject: bytes) -> bool:
         fits = self._fits
         if fits is None:  # compiled at the first use, because most patterns of a ruleset are never used
-            fits = self._fits = self._fast_test()
+            fits = self._fits = self._build_fast_test()
         return fits(subject)
 
-    def _fast_test(self) -> Callable[[bytes], bool]:
+    def _build_fast_test(self) -> Callable[[bytes], bool]:
         if any(not alternative.items and not alternative.at_end for alternative in self.alternatives):
             return lambda subject: True
         values = self.exact_values()
         if values is not None:
             return lambda subject: subject.lower() in values
         if all(translation.is_exact for translation in self._translations()):
-            return self._exact_test()
+            return self._build_exact_test()
         if all(translation.loose_source is not None for translation in self._translations()):
-            return self._guarded_test()
+            return self._build_guarded_test()
         return self._slow_test
 
     def exact_values(self) -> frozenset[bytes] | None:
@@ -94,7 +94,7 @@ class RegexPattern(Pattern):
             values.add(b"".join(bytes(item.members) for item in alternative.items))
         return frozenset(values)
 
-    def _exact_test(self) -> Callable[[bytes], bool]:
+    def _build_exact_test(self) -> Callable[[bytes], bool]:
         if len(self.alternatives) == 1:
             alternative = self.alternatives[0]
             literal = longest_literal(alternative)
@@ -102,7 +102,7 @@ class RegexPattern(Pattern):
                 if alternative.at_start:
                     return lambda subject: subject.lower().startswith(literal)
                 return lambda subject: LOWER_CASE.lowered(subject).find(literal) >= 0
-        search, find = re.compile(self._joined_loose(), re.DOTALL).search, self._find_long
+        search, find = re.compile(self._join_loose_expressions(), re.DOTALL).search, self._find_long
 
         def test(subject: bytes) -> bool:
             if len(subject) > work_limit.LONG_BYTES:
@@ -111,15 +111,15 @@ class RegexPattern(Pattern):
 
         return test
 
-    def _joined_loose(self) -> bytes:
+    def _join_loose_expressions(self) -> bytes:
         return b"|".join(
             translation.loose_source
             for translation in self._translations()
             if translation.loose_source is not None
         )
 
-    def _guarded_test(self) -> Callable[[bytes], bool]:
-        search, find = re.compile(self._joined_loose(), re.DOTALL).search, self._find_long
+    def _build_guarded_test(self) -> Callable[[bytes], bool]:
+        search, find = re.compile(self._join_loose_expressions(), re.DOTALL).search, self._find_long
         slow = self._slow_test
 
         def test(subject: bytes) -> bool:
@@ -135,7 +135,7 @@ class RegexPattern(Pattern):
             WORK_LIMIT.cut()
             return -1
         if not self._is_finder_made:
-            self._long_finder = finder(self._joined_loose())
+            self._long_finder = compile_finder(self._join_loose_expressions())
             self._is_finder_made = True
         find = self._long_finder
         return find(low) if find is not None else 0
@@ -144,8 +144,8 @@ class RegexPattern(Pattern):
         return self._search(subject, captures=False) is not None
 
     def find(self, subject: bytes) -> int | None:
-        found = self._search(subject, captures=False)
-        return None if found is None else found.last
+        match = self._search(subject, captures=False)
+        return None if match is None else match.last
 
     def extract(self, subject: bytes) -> OsRegexMatch | None:
         return self._search(subject, captures=True)
@@ -173,7 +173,9 @@ class RegexPattern(Pattern):
                 walked = self._walk(plan, low, captures=captures)
                 if walked is None:
                     continue
-                return OsRegexMatch(walked[0], osregex.captures_of(subject, walked[1]) if captures else ())
+                return OsRegexMatch(
+                    walked[0], osregex.extract_captures(subject, walked[1]) if captures else ()
+                )
             spans = match.regs
             last = spans[0][1] - 1
             if plan.tail is not None:
@@ -189,12 +191,12 @@ class RegexPattern(Pattern):
         if plan.prefix and low.find(plan.literal) < 0:
             return None
         if len(low) > work_limit.OPEN_BYTES:
-            if plan.first_place(low) < 0:
+            if plan.first_position(low) < 0:
                 return None
         elif plan.loose is not None and plan.loose(low) is None:
             return None
         try:
-            return osregex.walk(plan.alternative, low, captures=captures and self._has_groups)
+            return osregex.match_alternative(plan.alternative, low, captures=captures and self._has_groups)
         except SearchGivenUp:
             WORK_LIMIT.cut()
             return None
@@ -206,16 +208,16 @@ class RegexPattern(Pattern):
     def loose(self) -> bytes | None:
         if any(translation.loose_source is None for translation in self._translations()):
             return None
-        return b"(?i:" + self._joined_loose() + b")"
+        return b"(?i:" + self._join_loose_expressions() + b")"
 
     def first_bytes(self) -> frozenset[int] | None:
-        found: frozenset[int] = frozenset()
+        possible_bytes: frozenset[int] = frozenset()
         for alternative in self.alternatives:
             members = first_members(alternative)
             if members is None:
                 return None
-            found |= members
-        return found
+            possible_bytes |= members
+        return possible_bytes
 
 
 class SearchPlan:
@@ -274,16 +276,16 @@ class SearchPlan:
         if place < 0:
             return -1
         if is_limited:
-            return self.first_place(low)
+            return self.first_position(low)
         return place if self._is_literal_first else 0
 
-    def first_place(self, low: bytes) -> int:
+    def first_position(self, low: bytes) -> int:
         """Return where `loose` matches a long subject, -1 for nowhere, 0 if that is unknown."""
         if WORK_LIMIT.is_spent():
             WORK_LIMIT.cut()
             return -1
         if not self._is_finder_made:
-            self._long_finder = finder(self._loose_source) if self._loose_source is not None else None
+            self._long_finder = compile_finder(self._loose_source) if self._loose_source is not None else None
             self._is_finder_made = True
         find = self._long_finder
         return find(low) if find is not None else 0

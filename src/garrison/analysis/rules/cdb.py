@@ -31,13 +31,13 @@ def read_list(text: bytes) -> dict[bytes, bytes]:
     table: dict[bytes, bytes] = {}
     for raw in text.split(b"\n"):
         line = raw.partition(b"\r")[0][:MAX_LINE_BYTES]
-        pair = _pair(line)
+        pair = _parse_line(line)
         if pair is not None:
             table.setdefault(*pair)
     return table
 
 
-def _pair(line: bytes) -> tuple[bytes, bytes] | None:
+def _parse_line(line: bytes) -> tuple[bytes, bytes] | None:
     quote = line.find(b'"')
     if 0 <= quote < line.find(b":"):
         key, closed, rest = line[quote + 1 :].partition(b'"')
@@ -68,7 +68,7 @@ def address_keys(value: bytes) -> list[bytes]:
     return keys
 
 
-def look_up(kind: str, table: Table, check: MatchPattern | None) -> Callable[[bytes], bool]:
+def compile_lookup(kind: str, table: Table, check: MatchPattern | None) -> Callable[[bytes], bool]:
     """Return the test for a field's value. Without `check` no list value matches."""
 
     def value_fits(found: bytes | None) -> bool:

@@ -40,14 +40,14 @@ def dynamic(name: bytes) -> Value:
 
 def user(event: Event) -> bytes | None:
     """Return the destination user, else the source user."""
-    found = event.static.get("dstuser")
-    return event.static.get("srcuser") if found is None else found
+    destination = event.static.get("dstuser")
+    return event.static.get("srcuser") if destination is None else destination
 
 
 def source_user(event: Event) -> bytes | None:
     """Return the source user, else the destination user. Lists use this order for `user`."""
-    found = event.static.get("srcuser")
-    return event.static.get("dstuser") if found is None else found
+    source = event.static.get("srcuser")
+    return event.static.get("dstuser") if source is None else source
 
 
 SPECIAL: dict[str, Value] = {
@@ -64,25 +64,25 @@ def value_of(name: str) -> Value:
     return SPECIAL.get(name) or static(name)
 
 
-def named(name: bytes) -> Value:
+def field_getter(name: bytes) -> Value:
     """Return the getter of any field by its name: a static field, one of SPECIAL, or else a dynamic field."""
     word = name.decode("latin-1")
     return value_of(word) if word in STATIC_FIELDS or word in SPECIAL else dynamic(name)
 
 
-def value_at(subject: str | bytes) -> Value:
+def subject_getter(subject: str | bytes) -> Value:
     """Return the getter for `RuleCondition.subject`: bytes name a dynamic field, text any other value."""
     return dynamic(subject) if isinstance(subject, bytes) else value_of(subject)
 
 
-def fits(value: Value, pattern: Pattern, *, negated: bool) -> Test:
+def field_matches(value: Value, pattern: Pattern, *, negated: bool) -> Test:
     """Return the test that a field exists and matches the pattern; `negated`: exists and does not match."""
     if negated:
-        return lambda event: (found := value(event)) is not None and not pattern.test(found)
-    return lambda event: (found := value(event)) is not None and pattern.test(found)
+        return lambda event: (field_value := value(event)) is not None and not pattern.test(field_value)
+    return lambda event: (field_value := value(event)) is not None and pattern.test(field_value)
 
 
-def fits_log(pattern: Pattern, *, negated: bool) -> Test:
+def log_matches(pattern: Pattern, *, negated: bool) -> Test:
     """Return the test that the log matches the pattern; `negated`: does not match."""
     if negated:
         return lambda event: not pattern.test(event.log)
@@ -106,18 +106,18 @@ def read_network(text: str) -> AddressRange | None:
     if text == "any":
         return None
     address, slash, suffix = _MAPPED.sub("", text, count=1).partition("/")
-    found = _address(address.encode("utf-8", "replace"))
-    mask = None if found is None else _mask(found[0], suffix if slash else "")
-    if found is None or mask is None or (slash and not suffix):
+    parsed = _parse_address(address.encode("utf-8", "replace"))
+    mask = None if parsed is None else _parse_mask(parsed[0], suffix if slash else "")
+    if parsed is None or mask is None or (slash and not suffix):
         raise BadCondition("use an address, a network such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or any")
-    return AddressRange(found[0], found[1] & mask, mask)
+    return AddressRange(parsed[0], parsed[1] & mask, mask)
 
 
-def _mask(version: int, suffix: str) -> int | None:
+def _parse_mask(version: int, suffix: str) -> int | None:
     """Return the mask for `/suffix`, all bits without a suffix; None if it is invalid."""
     width = 32 if version == 4 else 128
     if version == 4 and "." in suffix:
-        dotted = _address(suffix.encode("utf-8", "replace"))
+        dotted = _parse_address(suffix.encode("utf-8", "replace"))
         return None if dotted is None else dotted[1]
     if suffix and not (suffix.isascii() and suffix.isdigit() and int(suffix[:4]) <= width):
         return None
@@ -127,16 +127,16 @@ def _mask(version: int, suffix: str) -> int | None:
 
 def is_address(text: bytes) -> bool:
     """Return True for an IPv4 or IPv6 address without a zone."""
-    return _address(text) is not None
+    return _parse_address(text) is not None
 
 
-def _address(text: bytes) -> tuple[int, int] | None:
+def _parse_address(text: bytes) -> tuple[int, int] | None:
     """Return (version, number) of an address in an event; None for other texts and for addresses with a zone."""
-    return _known_address(text) if len(text) <= MAX_ADDRESS_BYTES else None
+    return _parse_address_cached(text) if len(text) <= MAX_ADDRESS_BYTES else None
 
 
 @lru_cache(maxsize=8192)
-def _known_address(text: bytes) -> tuple[int, int] | None:
+def _parse_address_cached(text: bytes) -> tuple[int, int] | None:
     try:
         address = ipaddress.ip_address(text.decode("ascii"))
     except ValueError:
@@ -151,10 +151,10 @@ def in_networks(value: Value, networks: Sequence[AddressRange | None], *, negate
     """
 
     def test(event: Event) -> bool:
-        found = value(event)
-        if found is None:
+        field_value = value(event)
+        if field_value is None:
             return False
-        address = _address(found)
+        address = _parse_address(field_value)
         if address is None:
             return negated
         version, number = address
@@ -166,7 +166,7 @@ def in_networks(value: Value, networks: Sequence[AddressRange | None], *, negate
     return test
 
 
-def at_least(size: int) -> Test:
+def log_size_at_least(size: int) -> Test:
     """Return the test for `maxsize`: despite its name, it matches logs of `size` bytes or more."""
     return lambda event: event.size >= size
 
@@ -186,13 +186,13 @@ def read_time(text: str) -> Test:
     first, dash, second = text.removeprefix("!").partition("-")
     if not dash:
         raise BadCondition(_TIME_FORM)
-    begin, end = _clock(first), _clock(second)
+    begin, end = _parse_time_of_day(first), _parse_time_of_day(second)
     if begin > end:
-        return lambda event: not end <= _clock_of(event) <= begin
-    return lambda event: (begin <= _clock_of(event) <= end) != negated
+        return lambda event: not end <= _time_of_day(event) <= begin
+    return lambda event: (begin <= _time_of_day(event) <= end) != negated
 
 
-def _clock(text: str) -> int:
+def _parse_time_of_day(text: str) -> int:
     """Return `6:30 pm` as 1830."""
     match = _CLOCK.fullmatch(text)
     if match is None:
@@ -207,7 +207,7 @@ def _clock(text: str) -> int:
     return hour * 100 + minute
 
 
-def _clock_of(event: Event) -> int:
+def _time_of_day(event: Event) -> int:
     local = time.localtime(event.at)
     return local.tm_hour * 100 + local.tm_min
 
@@ -222,32 +222,32 @@ def read_weekdays(text: str) -> Test:
         elif word == "weekends":
             days |= {5, 6}
         else:
-            found = [number for number, name in enumerate(WEEKDAYS) if word in (name, name[:3])]
-            if not found:
+            day_numbers = [number for number, name in enumerate(WEEKDAYS) if word in (name, name[:3])]
+            if not day_numbers:
                 raise BadCondition("use names of days, weekdays or weekends, without a !")
-            days.update(found)
+            days.update(day_numbers)
     return lambda event: time.localtime(event.at).tm_wday in days
 
 
 _CRAWLERS = (b"66.249.", b"72.14.", b"209.85.", b"65.55.", b"207.46.", b"74.6.", b"72.30.", b"67.195.")
 
 
-def _simple_request(event: Event) -> bool:
+def _is_simple_request(event: Event) -> bool:
     url = event.static.get("url")
     return url is not None and (url == b"/" or b"?" not in url)
 
 
-def _same_users(event: Event) -> bool:
+def _has_same_users(event: Event) -> bool:
     source, destination = event.static.get("srcuser"), event.static.get("dstuser")
     return source is None or destination is None or source == destination
 
 
-def _other_caller(event: Event) -> bool:
-    names = [_after(event.log, label) for label in (b"Target Account Name", b"Caller User Name")]
+def _has_other_caller(event: Event) -> bool:
+    names = [_text_after_label(event.log, label) for label in (b"Target Account Name", b"Caller User Name")]
     return None not in names and names[0] != names[1]
 
 
-def _after(log: bytes, label: bytes) -> bytes | None:
+def _text_after_label(log: bytes, label: bytes) -> bytes | None:
     place = log.find(label)
     if place < 0:
         return None
@@ -256,10 +256,10 @@ def _after(log: bytes, label: bytes) -> bytes | None:
 
 
 COMPILED: dict[str, Test] = {
-    "is_simple_http_request": _simple_request,
+    "is_simple_http_request": _is_simple_request,
     "check_id_size": lambda event: len(event.static.get("id", b"")) >= 10,
-    "comp_srcuser_dstuser": _same_users,
+    "comp_srcuser_dstuser": _has_same_users,
     "is_valid_crawler": lambda event: event.log.startswith(_CRAWLERS),
-    "comp_mswin_targetuser_calleruser_diff": _other_caller,
+    "comp_mswin_targetuser_calleruser_diff": _has_other_caller,
 }
 """The built-in tests of `<compiled_rule>`, by name."""

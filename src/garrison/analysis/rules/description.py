@@ -26,7 +26,7 @@ def compile_description(text: bytes) -> Callable[[Event], bytes]:
         if not opened or not closed:
             pieces.append(rest)
             break
-        pieces += [before, _field(name)]
+        pieces += [before, _field_getter(name)]
         rest = tail
     if len(pieces) == 1:
         return lambda event: text
@@ -38,7 +38,7 @@ def compile_description(text: bytes) -> Callable[[Event], bytes]:
     return describe
 
 
-def _field(name: bytes) -> Value:
+def _field_getter(name: bytes) -> Value:
     word = name.decode("latin-1")
     if word in STATIC_FIELDS:
         return static(word)

@@ -9,7 +9,7 @@ import re
 from dataclasses import dataclass, field
 
 from garrison.analysis.event import MitreMark
-from garrison.analysis.fault_report import DiagnosticReport, shown
+from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, Pattern, compile_pattern
 from garrison.analysis.program import RuleCondition
 from garrison.analysis.rules import conditions
@@ -54,7 +54,7 @@ class MitreBlocks:
         for child in block.children:
             name = child.name.lower()
             if name not in texts:
-                wrong = wrong or f"unknown element <{shown(child.name)}> in <mitre>"
+                wrong = wrong or f"unknown element <{printable_excerpt(child.name)}> in <mitre>"
             elif not child.text:
                 wrong = wrong or f"<{child.name}> in <mitre> is empty"
             else:
@@ -67,7 +67,7 @@ class MitreBlocks:
         if wrong:
             report.warn(block.spot, f"{wrong}: the block is left out", _FORMS)
             return
-        self._ids += [each for each in dict.fromkeys(ids) if each not in self._ids]
+        self._ids += [technique for technique in dict.fromkeys(ids) if technique not in self._ids]
         self._pairs += [pair for pair in zip(tactics, techniques, strict=True) if pair not in self._pairs]
         if self._ids and self._pairs and not self._has_warned:
             self._has_warned = True
@@ -131,7 +131,9 @@ def compile_or_report(
         return compile_pattern(source, language)
     except BadOsRegex as error:
         report.error(
-            spot, f"{what} does not compile as {language}: {error}", f"the pattern is {shown(source)}"
+            spot,
+            f"{what} does not compile as {language}: {error}",
+            f"the pattern is {printable_excerpt(source)}",
         )
         return None
 
@@ -153,8 +155,8 @@ def finish(draft: RuleDraft) -> None:
         rule.same or rule.different or rule.same_fields or rule.different_fields or rule.crosses_agents
     )
     if (needs_earlier or (rule.frequency or 0) > 2) and not (rule.is_composite or rule.keeps_difference):
-        found = "frequency, same_* or different_* without a condition on earlier events"
-        report.error(rule.spot, found, "add <if_matched_sid>, <if_matched_group> or <if_matched_regex>")
+        problem = "frequency, same_* or different_* without a condition on earlier events"
+        report.error(rule.spot, problem, "add <if_matched_sid>, <if_matched_group> or <if_matched_regex>")
     _finish_patterns(draft)
     rule.conditions += draft.single.values()
     _finish_networks(draft)
@@ -169,7 +171,9 @@ def _finish_parents(draft: RuleDraft) -> None:
             rule.if_sid = tuple(int(word[:10]) for word in _NUMBER.findall(sids.text))
         else:
             draft.skip(
-                sids.spot, f"<if_sid> is {shown(sids.text)!r}", "write ids separated by commas or blanks"
+                sids.spot,
+                f"<if_sid> is {printable_excerpt(sids.text)!r}",
+                "write ids separated by commas or blanks",
             )
     for name in ("if_level", "if_group", "if_matched_group"):
         if name in draft.pieces and sids is None:
@@ -194,9 +198,9 @@ def _finish_patterns(draft: RuleDraft) -> None:
         if pattern is None:
             continue
         if name in ("match", "regex"):
-            test, subject = conditions.fits_log(pattern, negated=pieces.negated), "log"
+            test, subject = conditions.log_matches(pattern, negated=pieces.negated), "log"
         else:
-            test = conditions.fits(conditions.value_of(name), pattern, negated=pieces.negated)
+            test = conditions.field_matches(conditions.value_of(name), pattern, negated=pieces.negated)
             subject = name
         draft.rule.conditions.append(
             RuleCondition(

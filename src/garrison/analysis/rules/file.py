@@ -10,12 +10,12 @@ from __future__ import annotations
 
 import re
 
-from garrison.analysis.fault_report import DiagnosticReport, shown
+from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.program import RuleCondition
 from garrison.analysis.rules import conditions
 from garrison.analysis.rules.draft import RuleDraft, finish
 from garrison.analysis.rules.options import read_option
-from garrison.analysis.rules.text import RuleText, definition_of
+from garrison.analysis.rules.text import RuleText, definition_digest
 from garrison.analysis.syntax import RuleElementNode, read_elements
 from garrison.core.errors import RuleError
 
@@ -49,15 +49,15 @@ def read_rule_file(text: bytes, report: DiagnosticReport) -> list[RuleText]:
         roots = read_elements(text, report.path)
     except RuleError as error:
         report.faults += error.faults
-        report.broken.update(int(found[1]) for found in _ANY_RULE.finditer(text))
+        report.broken.update(int(detail[1]) for detail in _ANY_RULE.finditer(text))
         return []
     if text and not roots:
         report.error(1, "a file without a <group>", 'expected <group name="a,b,">, or an empty file')
     rules: list[RuleText] = []
     for root in roots:
         if root.name.lower() != "group":
-            found = f"unknown root element <{shown(root.name)}>"
-            report.error(root.spot, found, 'expected <group name="a,b,"> or <var name="X">')
+            detail = f"unknown root element <{printable_excerpt(root.name)}>"
+            report.error(root.spot, detail, 'expected <group name="a,b,"> or <var name="X">')
         else:
             rules += _read_group(root, report)
     return rules
@@ -71,7 +71,9 @@ def _read_group(root: RuleElementNode, report: DiagnosticReport) -> list[RuleTex
     rules = []
     for child in root.children:
         if child.name.lower() != "rule":
-            report.error(child.spot, f"unknown element <{shown(child.name)}> in a group", "expected <rule>")
+            report.error(
+                child.spot, f"unknown element <{printable_excerpt(child.name)}> in a group", "expected <rule>"
+            )
             continue
         rule = _read_rule(child, root.attributes[0][1], report)
         if rule is not None:
@@ -93,7 +95,7 @@ def _read_rule(element: RuleElementNode, groups: bytes, report: DiagnosticReport
         read_option(child, draft)
     if not rule.is_skipped and element.children:
         finish(draft)
-    rule.definition = definition_of(groups, element)
+    rule.definition = definition_digest(groups, element)
     report.about = ""
     is_good = all(fault.is_warning for fault in report.faults[before:])
     if not is_good or rule.is_skipped:
@@ -110,7 +112,7 @@ def _read_attributes(element: RuleElementNode, rule: RuleText, report: Diagnosti
     elif identity is not None:
         report.error(
             element.spot,
-            f'id="{shown(identity)}" of a rule',
+            f'id="{printable_excerpt(identity)}" of a rule',
             f"use a number of at most {MAX_ID_DIGITS} digits",
         )
     for name in ("id", "level"):
@@ -121,15 +123,15 @@ def _read_attributes(element: RuleElementNode, rule: RuleText, report: Diagnosti
             _read_number(name, value, element, rule, report)
         elif name == "overwrite":
             if value not in (b"yes", b"no"):
-                report.error(element.spot, f'overwrite="{shown(value)}"', "use yes or no")
+                report.error(element.spot, f'overwrite="{printable_excerpt(value)}"', "use yes or no")
             rule.overwrites = value == b"yes"
         elif name == "noalert":
             if value not in (b"0", b"1"):
-                report.warn(element.spot, f'noalert="{shown(value)}" has no effect', "use 0 or 1")
+                report.warn(element.spot, f'noalert="{printable_excerpt(value)}" has no effect', "use 0 or 1")
             rule.is_silent = value == b"1"
         elif name != "id":
-            found = f"unknown attribute {shown(name)} of <rule>"
-            report.error(element.spot, found, f"use one of {', '.join(ATTRIBUTES)}")
+            problem = f"unknown attribute {printable_excerpt(name)} of <rule>"
+            report.error(element.spot, problem, f"use one of {', '.join(ATTRIBUTES)}")
 
 
 def _read_number(
@@ -141,7 +143,7 @@ def _read_number(
     number = int(value[: _CUT_DIGITS.get(name, 20)]) if _NUMBER.fullmatch(value) else -1
     if number < minimum or (maximum is not None and number > maximum):
         expected = "use a number" if maximum is None else f"use a number from {minimum} to {maximum}"
-        report.error(element.spot, f'{name}="{shown(value)}"', expected)
+        report.error(element.spot, f'{name}="{printable_excerpt(value)}"', expected)
     elif name == "level":
         rule.level = number
     elif name == "frequency":
@@ -153,7 +155,7 @@ def _read_number(
     elif name == "accuracy":
         rule.sorts_last = number == 0
     elif number:
-        test = conditions.at_least(number)
+        test = conditions.log_size_at_least(number)
         rule.conditions.append(
             RuleCondition(test=test, option="maxsize", line=element.line, text=b"%d" % number)
         )

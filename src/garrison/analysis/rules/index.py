@@ -38,20 +38,20 @@ def index_tree(roots: Iterable[RuleNode]) -> None:
         seen.add(node)
         waiting += node.children
         if len(node.children) > MAX_UNINDEXED:
-            node.child_indexes = _child_indexes(node.children)
+            node.child_indexes = _build_child_indexes(node.children)
 
 
-def _child_indexes(children: list[RuleNode]) -> dict[bytes | None, ChildIndex[RuleNode]]:
+def _build_child_indexes(children: list[RuleNode]) -> dict[bytes | None, ChildIndex[RuleNode]]:
     names = {child.rule.decoded_as for child in children}
     keys = [_index_key(child.rule) for child in children]
     child_indexes: dict[bytes | None, ChildIndex[RuleNode]] = {}
     for name in (None, *names):
         places = [at for at, child in enumerate(children) if child.rule.decoded_as in (None, name)]
-        child_indexes[name] = _child_index([children[at] for at in places], [keys[at] for at in places])
+        child_indexes[name] = _build_child_index([children[at] for at in places], [keys[at] for at in places])
     return child_indexes
 
 
-def _child_index(nodes: list[RuleNode], keys: Sequence[IndexKey]) -> ChildIndex[RuleNode]:
+def _build_child_index(nodes: list[RuleNode], keys: Sequence[IndexKey]) -> ChildIndex[RuleNode]:
     child_index = ChildIndex(nodes)
     if len(nodes) <= MAX_UNINDEXED:
         return child_index
@@ -91,8 +91,16 @@ def _add_condition(table: FieldTable, place: int, condition: RuleCondition) -> N
 
 
 def _index_key(rule: Rule) -> IndexKey:
-    on_fields = [each for each in rule.conditions if each.pattern is not None and each.subject != "log"]
-    exact = (each for each in on_fields if not each.negated and each.pattern and exact_values(each.pattern))
+    on_fields = [
+        candidate
+        for candidate in rule.conditions
+        if candidate.pattern is not None and candidate.subject != "log"
+    ]
+    exact = (
+        candidate
+        for candidate in on_fields
+        if not candidate.negated and candidate.pattern and exact_values(candidate.pattern)
+    )
     condition = next(exact, None)
     if condition is not None:
         return IndexKey(condition=condition)

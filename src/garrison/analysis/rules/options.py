@@ -13,11 +13,17 @@ from difflib import get_close_matches
 
 from garrison.analysis.decoders.fields import add_dynamic
 from garrison.analysis.event import STATIC_FIELDS, Event
-from garrison.analysis.fault_report import CATEGORIES, LANGUAGES, DiagnosticReport, language_of, shown
+from garrison.analysis.fault_report import (
+    CATEGORIES,
+    LANGUAGES,
+    DiagnosticReport,
+    language_of,
+    printable_excerpt,
+)
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, STRING, MatchPattern
 from garrison.analysis.program import RuleCondition, Test
 from garrison.analysis.rules import cdb, conditions
-from garrison.analysis.rules.conditions import BadCondition, Value, is_address, named
+from garrison.analysis.rules.conditions import BadCondition, Value, field_getter, is_address
 from garrison.analysis.rules.draft import PATTERNS, Networks, RepeatedOption, RuleDraft, compile_or_report
 from garrison.analysis.rules.text import CORRELATION_OPTIONS, ListCondition
 from garrison.analysis.rules.throttle import ThrottleOption, first_value
@@ -61,7 +67,7 @@ _ADDRESS = re.compile(rb'\[?"?(?:(?:::ffff:)?(\d+\.[\d.]++)|([0-9A-Fa-f:]++))(?:
 
 def compile_alias(name: bytes, sources: Sequence[Value]) -> Callable[[Event], None]:
     """Return the function that fills the field `name`. `srcip` and `dstip` take valid addresses only."""
-    word, present = name.decode("latin-1"), named(name)
+    word, present = name.decode("latin-1"), field_getter(name)
     is_static, takes_address = word in STATIC_FIELDS, word in ("srcip", "dstip")
 
     def fill(event: Event) -> None:
@@ -84,8 +90,8 @@ def compile_alias(name: bytes, sources: Sequence[Value]) -> Callable[[Event], No
 
 def bare_address(text: bytes) -> bytes | None:
     """Return the address of `192.0.2.1:443`, `[::1]:443`, `::ffff:192.0.2.1` or `["192.0.2.1", ...]`; else None."""
-    found = _ADDRESS.match(text)
-    address = b"" if found is None else found[1] or found[2]
+    match = _ADDRESS.match(text)
+    address = b"" if match is None else match[1] or match[2]
     return address if is_address(address) else None
 
 
@@ -93,16 +99,18 @@ def read_option(child: RuleElementNode, draft: RuleDraft) -> None:
     """Read one element of a rule into `draft`."""
     name = child.name.lower()
     if name in PATTERNS or name in TEXTS:
-        _piece(name, child, draft)
+        _read_text_element(name, child, draft)
     elif name in _READERS:
         _READERS[name](child, draft)
     elif name in _NO_EFFECT:
         draft.report.warn(child.spot, f"<{child.name}> has no effect", _NO_EFFECT[name])
-    elif not _correlation(child, draft):
-        draft.report.error(child.spot, f"unknown element <{shown(child.name)}>", _close_to(child.name))
+    elif not _read_correlation(child, draft):
+        draft.report.error(
+            child.spot, f"unknown element <{printable_excerpt(child.name)}>", _suggest_element(child.name)
+        )
 
 
-def _close_to(name: str) -> str:
+def _suggest_element(name: str) -> str:
     """Return a suggestion for an unknown element."""
     low = name.lower().replace("-", "_")
     if low in ELEMENTS:
@@ -114,83 +122,87 @@ def _close_to(name: str) -> str:
 # -- elements that may occur several times -----------------------------------------------------------------------------
 
 
-def _piece(name: str, child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_text_element(name: str, child: RuleElementNode, draft: RuleDraft) -> None:
     report, text = draft.report, child.text
     if name == "description":
         text = text.replace(b"\n", b" ", 1)
     elif name == "info":
         _check_info(child, report)
     elif name == "if_level" and not _NUMBER.fullmatch(text):
-        draft.skip(child.spot, f"<if_level> is {shown(text)!r}", "a number")
+        draft.skip(child.spot, f"<if_level> is {printable_excerpt(text)!r}", "a number")
     pieces = draft.pieces.get(name)
     limit = MAX_FIRST_BYTES if pieces is None and name != "group" else MAX_PIECE_BYTES
     if len(text) > limit or (pieces is not None and len(pieces.text) > MAX_PIECE_BYTES):
-        found = f"<{child.name}> is too long"
-        report.error(child.spot, found, f"at most {limit} bytes; continue in another <{name}>")
+        problem = f"<{child.name}> is too long"
+        report.error(child.spot, problem, f"at most {limit} bytes; continue in another <{name}>")
         return
     if pieces is None:
         pieces = draft.pieces[name] = RepeatedOption(child.spot)
     pieces.text += text
     if name in PATTERNS:
         pieces.language = language_of(child, _LANGUAGE.get(name, OSMATCH), LANGUAGES, report)
-        pieces.negated = _negation(child, report)
+        pieces.negated = _read_negate(child, report)
 
 
 def _check_info(child: RuleElementNode, report: DiagnosticReport) -> None:
     for name, value in child.attributes:
         if name.lower() != "type" or value not in INFO_TYPES:
             known = b", ".join(INFO_TYPES).decode()
-            report.warn(child.spot, f'{shown(name)}="{shown(value)}" of <info>', f"use type, one of {known}")
+            report.warn(
+                child.spot,
+                f'{printable_excerpt(name)}="{printable_excerpt(value)}" of <info>',
+                f"use type, one of {known}",
+            )
 
 
-def _negation(child: RuleElementNode, report: DiagnosticReport) -> bool:
+def _read_negate(child: RuleElementNode, report: DiagnosticReport) -> bool:
     value = child.attribute("negate")
     if value is not None and value.lower() not in (b"yes", b"no"):
-        report.warn(child.spot, f'negate="{shown(value)}"', "use yes or no; no is assumed")
+        report.warn(child.spot, f'negate="{printable_excerpt(value)}"', "use yes or no; no is assumed")
     return value is not None and value.lower() == b"yes"
 
 
 # -- elements with their own function ----------------------------------------------------------------------------------
 
 
-def _decoded_as(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_decoded_as(child: RuleElementNode, draft: RuleDraft) -> None:
     draft.rule.decoders.append((child.text, child.spot))
 
 
-def _category(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_category(child: RuleElementNode, draft: RuleDraft) -> None:
     known = [category for category in CATEGORIES if category != "host-information"]
     word = child.text.decode("latin-1")
     if word in known:
         draft.rule.category = word
     else:
         draft.report.error(
-            child.spot, f"<category> is {shown(child.text)!r}", f"use one of {', '.join(known)}"
+            child.spot, f"<category> is {printable_excerpt(child.text)!r}", f"use one of {', '.join(known)}"
         )
 
 
-def _network(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_network(child: RuleElementNode, draft: RuleDraft) -> None:
     text = child.text.decode("latin-1")
     try:
         network = conditions.read_network(text)
     except BadCondition as error:
-        draft.report.error(child.spot, f"<{child.name}> is {shown(child.text)!r}", str(error))
+        draft.report.error(child.spot, f"<{child.name}> is {printable_excerpt(child.text)!r}", str(error))
         return
-    found = draft.networks.setdefault(child.name.lower(), Networks(child.spot))
-    found.texts.append(text)
-    found.found.append(network)
-    found.negated = _negation(child, draft.report)
+    networks = draft.networks.setdefault(child.name.lower(), Networks(child.spot))
+    networks.texts.append(text)
+    networks.found.append(network)
+    networks.negated = _read_negate(child, draft.report)
     if text.startswith("!"):
         draft.report.warn(child.spot, f"the ! of <{child.name}> has no effect", 'use negate="yes"')
 
 
-def _field(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_field(child: RuleElementNode, draft: RuleDraft) -> None:
     name, report = child.attribute("name"), draft.report
     draft.fields += 1
     if not name:
         report.error(child.spot, "<field> without a name", 'expected <field name="NAME">')
         return
     if name.lower() in RESERVED_FIELDS:
-        word = shown(name)
+        word = printable_excerpt(name)
         known = word in PATTERNS or word in ("srcip", "dstip")
         expected = f"use <{word}>" if known else "use <user>, which reads dstuser, else srcuser"
         report.error(child.spot, f'<field name="{word}"> is a static field', expected)
@@ -199,12 +211,14 @@ def _field(child: RuleElementNode, draft: RuleDraft) -> None:
         report.error(child.spot, "too many <field> elements", f"at most {MAX_FIELDS}")
         return
     language = language_of(child, OSREGEX, LANGUAGES, report)
-    negated = _negation(child, report)
-    pattern = compile_or_report(child.text, language, child.spot, f'<field name="{shown(name)}">', report)
+    negated = _read_negate(child, report)
+    pattern = compile_or_report(
+        child.text, language, child.spot, f'<field name="{printable_excerpt(name)}">', report
+    )
     if pattern is not None:
         draft.rule.conditions.append(
             RuleCondition(
-                test=conditions.fits(conditions.dynamic(name), pattern, negated=negated),
+                test=conditions.field_matches(conditions.dynamic(name), pattern, negated=negated),
                 option="field",
                 line=child.line,
                 text=child.text,
@@ -215,7 +229,7 @@ def _field(child: RuleElementNode, draft: RuleDraft) -> None:
         )
 
 
-def _list(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_list(child: RuleElementNode, draft: RuleDraft) -> None:
     report = draft.report
     given = {name.lower(): value for name, value in child.attributes}
     name, check = given.get("field"), given.get("check_value")
@@ -224,16 +238,18 @@ def _list(child: RuleElementNode, draft: RuleDraft) -> None:
         report.error(child.spot, "<list> without a field", 'expected <list field="NAME">')
     if lookup not in cdb.LOOKUPS:
         report.error(
-            child.spot, f'lookup="{shown(lookup)}" of <list>', f"use one of {', '.join(cdb.LOOKUPS)}"
+            child.spot,
+            f'lookup="{printable_excerpt(lookup)}" of <list>',
+            f"use one of {', '.join(cdb.LOOKUPS)}",
         )
     for wrong in given.keys() - {"field", "lookup", "check_value"}:
-        found = f"unknown attribute {shown(wrong)} of <list>"
-        report.error(child.spot, found, "use only field, lookup and check_value")
+        problem = f"unknown attribute {printable_excerpt(wrong)} of <list>"
+        report.error(child.spot, problem, "use only field, lookup and check_value")
     if not name or lookup not in cdb.LOOKUPS:
         return
     if lookup == "address_match_key_value":
-        found = f"lookup {lookup} matches if the value does NOT match, or if the key is missing"
-        report.warn(child.spot, found, "stock managers do the same; address_match_key tests the key alone")
+        problem = f"lookup {lookup} matches if the value does NOT match, or if the key is missing"
+        report.warn(child.spot, problem, "stock managers do the same; address_match_key tests the key alone")
     if lookup.endswith("_value") and check is None:
         report.warn(child.spot, f"lookup {lookup} without check_value", 'add check_value="PATTERN"')
     word = name.decode("latin-1").lower()
@@ -249,95 +265,99 @@ def _list(child: RuleElementNode, draft: RuleDraft) -> None:
     draft.rule.lists.append(ListCondition(path, child.spot, lookup, value, pattern))
 
 
-def _clock(read: Callable[[str], Test]) -> Callable[[RuleElementNode, RuleDraft], None]:
+def _make_time_reader(read: Callable[[str], Test]) -> Callable[[RuleElementNode, RuleDraft], None]:
     def take(child: RuleElementNode, draft: RuleDraft) -> None:
         try:
-            _keep(read(child.text.decode("latin-1")), child, draft)
+            _set_condition(read(child.text.decode("latin-1")), child, draft)
         except BadCondition as error:
-            draft.report.error(child.spot, f"<{child.name}> is {shown(child.text)!r}", str(error))
+            draft.report.error(child.spot, f"<{child.name}> is {printable_excerpt(child.text)!r}", str(error))
 
     return take
 
 
-def _compiled(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_compiled_rule(child: RuleElementNode, draft: RuleDraft) -> None:
     test = conditions.COMPILED.get(child.text.decode("latin-1"))
     if test is None:
         known = ", ".join(conditions.COMPILED)
-        draft.report.error(child.spot, f"<compiled_rule> is {shown(child.text)!r}", f"use one of {known}")
+        draft.report.error(
+            child.spot, f"<compiled_rule> is {printable_excerpt(child.text)!r}", f"use one of {known}"
+        )
     else:
-        _keep(test, child, draft)
+        _set_condition(test, child, draft)
 
 
-def _keep(test: Test, child: RuleElementNode, draft: RuleDraft) -> None:
+def _set_condition(test: Test, child: RuleElementNode, draft: RuleDraft) -> None:
     name = child.name.lower()
     draft.single[name] = RuleCondition(test=test, option=name, line=child.line, text=child.text)
 
 
-def _matched_sid(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_matched_sid(child: RuleElementNode, draft: RuleDraft) -> None:
     if _NUMBER.fullmatch(child.text):
         draft.rule.matched_sid = int(child.text[:10])
         draft.rule.parent_spot = child.spot
     else:
-        draft.skip(child.spot, f"<if_matched_sid> is {shown(child.text)!r}", "write one id")
+        draft.skip(child.spot, f"<if_matched_sid> is {printable_excerpt(child.text)!r}", "write one id")
 
 
-def _options(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_options(child: RuleElementNode, draft: RuleDraft) -> None:
     word = child.text.decode("latin-1")
     if word in FLAGS:
         draft.rule.options.append(word)
         return
     expected = f"use one of {', '.join(FLAGS)} in each <options>"
-    draft.report.error(child.spot, f"<options> is {shown(child.text)!r}", expected)
+    draft.report.error(child.spot, f"<options> is {printable_excerpt(child.text)!r}", expected)
 
 
-def _ignore(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_ignore(child: RuleElementNode, draft: RuleDraft) -> None:
     if not all(word.strip(b" ") for word in child.text.split(b",")):
         expected = (
             "separate the words by commas: user, srcip, dstip, id, location, data, name or a dynamic field"
         )
-        draft.report.error(child.spot, f"<{child.name}> is {shown(child.text)!r}", expected)
+        draft.report.error(child.spot, f"<{child.name}> is {printable_excerpt(child.text)!r}", expected)
     elif child.name.lower() == "check_if_ignored":
-        found = "<check_if_ignored> has no effect, as on stock managers"
-        draft.report.warn(child.spot, found, 'use the attribute ignore="SECONDS"')
+        problem = "<check_if_ignored> has no effect, as on stock managers"
+        draft.report.warn(child.spot, problem, 'use the attribute ignore="SECONDS"')
 
 
-def _mitre(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_mitre(child: RuleElementNode, draft: RuleDraft) -> None:
     draft.marks.add(child, draft.report)
 
 
-def _fts(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_if_fts(child: RuleElementNode, draft: RuleDraft) -> None:
     draft.rule.asks_first_seen = True
 
 
-def _difference(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_check_diff(child: RuleElementNode, draft: RuleDraft) -> None:
     draft.rule.keeps_difference = True
 
 
-def _all_agents(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_global_frequency(child: RuleElementNode, draft: RuleDraft) -> None:
     draft.rule.crosses_agents = True
 
 
 def _listed_fields(child: RuleElementNode) -> tuple[conditions.Value, ...]:
-    return tuple(conditions.named(name.strip()) for name in child.text.split(b",") if name.strip())
+    return tuple(conditions.field_getter(name.strip()) for name in child.text.split(b",") if name.strip())
 
 
-def _throttle(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_throttle(child: RuleElementNode, draft: RuleDraft) -> None:
     given = {name.lower(): value for name, value in child.attributes}
     seconds, series, opens = given.pop("timeframe", b""), given.pop("series", b""), given.pop("opens", b"yes")
     joins = given.pop("joins", b"")
     if given:
-        found = f"unknown attribute {shown(min(given))} of <throttle>"
-        draft.report.error(child.spot, found, "use only timeframe, series, joins and opens")
+        problem = f"unknown attribute {printable_excerpt(min(given))} of <throttle>"
+        draft.report.error(child.spot, problem, "use only timeframe, series, joins and opens")
     elif not _SECONDS.fullmatch(seconds):
         draft.report.error(
-            child.spot, f'timeframe="{shown(seconds)}" of <throttle>', "use 1 to 999999 seconds"
+            child.spot, f'timeframe="{printable_excerpt(seconds)}" of <throttle>', "use 1 to 999999 seconds"
         )
     elif opens != b"yes" and not (opens == b"no" and series):
         draft.report.error(
-            child.spot, f'opens="{shown(opens)}" of <throttle>', "use yes, or no with a series"
+            child.spot, f'opens="{printable_excerpt(opens)}" of <throttle>', "use yes, or no with a series"
         )
     elif joins and joins == series:
-        draft.report.error(child.spot, f'joins="{shown(joins)}" of <throttle>', "name another series")
+        draft.report.error(
+            child.spot, f'joins="{printable_excerpt(joins)}" of <throttle>', "name another series"
+        )
     else:
         names = [name.strip() for name in child.text.split(b",") if name.strip()]
         draft.rule.throttle = ThrottleOption(
@@ -351,40 +371,42 @@ def _throttle(child: RuleElementNode, draft: RuleDraft) -> None:
 
 
 def _series_field(text: bytes) -> conditions.Value:
-    return first_value([conditions.named(name.strip()) for name in text.split(b"|")])
+    return first_value([conditions.field_getter(name.strip()) for name in text.split(b"|")])
 
 
-def _alias(child: RuleElementNode, draft: RuleDraft) -> None:
+def _read_alias(child: RuleElementNode, draft: RuleDraft) -> None:
     name, sources = child.attribute("name"), _listed_fields(child)
     if not name or not sources:
         expected = 'expected <alias name="srcip">FIELD, FIELD</alias>'
         draft.report.error(child.spot, "<alias> without a name or without fields", expected)
     elif name.decode("latin-1") in conditions.SPECIAL:
-        draft.report.error(child.spot, f"<alias> cannot set {shown(name)}", "use a field such as dstuser")
+        draft.report.error(
+            child.spot, f"<alias> cannot set {printable_excerpt(name)}", "use a field such as dstuser"
+        )
     else:
         draft.rule.aliases.append(compile_alias(name, sources))
 
 
 _READERS: dict[str, Callable[[RuleElementNode, RuleDraft], None]] = {
-    "decoded_as": _decoded_as,
-    "category": _category,
-    "srcip": _network,
-    "dstip": _network,
-    "field": _field,
-    "list": _list,
-    "time": _clock(conditions.read_time),
-    "weekday": _clock(conditions.read_weekdays),
-    "compiled_rule": _compiled,
-    "if_matched_sid": _matched_sid,
-    "options": _options,
-    "ignore": _ignore,
-    "check_if_ignored": _ignore,
-    "mitre": _mitre,
-    "if_fts": _fts,
-    "check_diff": _difference,
-    "global_frequency": _all_agents,
-    "throttle": _throttle,
-    "alias": _alias,
+    "decoded_as": _read_decoded_as,
+    "category": _read_category,
+    "srcip": _read_network,
+    "dstip": _read_network,
+    "field": _read_field,
+    "list": _read_list,
+    "time": _make_time_reader(conditions.read_time),
+    "weekday": _make_time_reader(conditions.read_weekdays),
+    "compiled_rule": _read_compiled_rule,
+    "if_matched_sid": _read_matched_sid,
+    "options": _read_options,
+    "ignore": _read_ignore,
+    "check_if_ignored": _read_ignore,
+    "mitre": _read_mitre,
+    "if_fts": _read_if_fts,
+    "check_diff": _read_check_diff,
+    "global_frequency": _read_global_frequency,
+    "throttle": _read_throttle,
+    "alias": _read_alias,
 }
 ELEMENTS = frozenset(
     {*PATTERNS, *TEXTS, *_READERS, *_NO_EFFECT}
@@ -393,7 +415,7 @@ ELEMENTS = frozenset(
 """The names of all elements inside a rule."""
 
 
-def _correlation(child: RuleElementNode, draft: RuleDraft) -> bool:
+def _read_correlation(child: RuleElementNode, draft: RuleDraft) -> bool:
     """Return True if the element is one of `same_*`, `different_*`, `not_same_*`."""
     rule, name = draft.rule, child.name
     for prefix, words, exact, is_same in CORRELATION_OPTIONS:

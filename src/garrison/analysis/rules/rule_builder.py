@@ -40,7 +40,7 @@ class RuleBuilder:
         description = text.description or b""
         return Rule(
             number=number,
-            info=self._info(text, description, shows_frequency=shows_frequency),
+            info=self._build_info(text, description, shows_frequency=shows_frequency),
             category=old.category if old is not None else text.category or "syslog",
             decoded_as=text.decoded_as,
             tests=tuple(condition.test for condition in text.conditions),
@@ -56,11 +56,11 @@ class RuleBuilder:
             definition=(old.definition if old is not None else b"") + text.definition,
         )
 
-    def _info(self, text: RuleText, description: bytes, *, shows_frequency: bool) -> RuleInfo:
-        flags = _flags(text, self._thresholds)
+    def _build_info(self, text: RuleText, description: bytes, *, shows_frequency: bool) -> RuleInfo:
+        flags = _effective_options(text, self._thresholds)
         return RuleInfo(
             id=text.id,
-            level=weight(text) if text.sorts_last else text.level,
+            level=sort_weight(text) if text.sorts_last else text.level,
             description=description,
             groups=text.groups,
             path=text.path,
@@ -105,24 +105,26 @@ class RuleBuilder:
             if table is None:
                 table = self._lists.get(condition.name.removesuffix(".cdb"))
             if table is None:
-                found = f"list {condition.name!r} is not configured"
-                report.leave_out(condition.spot, found, "add a <list> of exactly that name to <ruleset>")
+                problem = f"list {condition.name!r} is not configured"
+                report.leave_out(condition.spot, problem, "add a <list> of exactly that name to <ruleset>")
                 return None
             tests.append(_list_test(condition, table))
         for condition in text.lists[:-MAX_EFFECTIVE_LISTS]:
-            found = f"<list> {condition.name!r} has no effect"
-            report.warn(condition.spot, found, f"only the last {MAX_EFFECTIVE_LISTS} <list> of a rule count")
+            problem = f"<list> {condition.name!r} has no effect"
+            report.warn(
+                condition.spot, problem, f"only the last {MAX_EFFECTIVE_LISTS} <list> of a rule count"
+            )
         return tuple(tests[-MAX_EFFECTIVE_LISTS:])
 
 
-def weight(text: RuleText) -> int:
+def sort_weight(text: RuleText) -> int:
     """Return the sort weight among siblings: level 0 is highest, then high to low levels, then rules of accuracy 0."""
     if text.sorts_last:
         return text.level or 99
     return text.level * 100 or _LEVEL_ZERO
 
 
-def _flags(text: RuleText, thresholds: Thresholds) -> set[str]:
+def _effective_options(text: RuleText, thresholds: Thresholds) -> set[str]:
     """Return the options in effect, including `log` and `mail`.
 
     The options apply in order. An option that removes `log` or `mail` also removes `no_counter`, as in 4.x.
@@ -145,10 +147,10 @@ def _flags(text: RuleText, thresholds: Thresholds) -> set[str]:
 
 
 def _list_test(condition: ListCondition, table: Mapping[bytes, bytes]) -> Test:
-    value, holds = condition.value, cdb.look_up(condition.lookup, table, condition.check)
+    value, holds = condition.value, cdb.compile_lookup(condition.lookup, table, condition.check)
 
     def test(event: Event) -> bool:
-        found = value(event)
-        return found is not None and holds(found)
+        field_value = value(event)
+        return field_value is not None and holds(field_value)
 
     return test

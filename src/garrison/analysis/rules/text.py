@@ -140,15 +140,15 @@ class RuleText:
         return self.is_composite and not self.keeps_difference
 
 
-def definition_of(groups: bytes, element: RuleElementNode) -> bytes:
+def definition_digest(groups: bytes, element: RuleElementNode) -> bytes:
     """Return a digest of `element` and its group's name. Positions and comments do not change it."""
     digest = hashlib.blake2b(groups, digest_size=16)
     waiting = [(0, element)]
     while waiting:
-        depth, each = waiting.pop()
-        pieces = [b"%d" % depth, each.name.encode("utf-8", "replace"), each.text]
-        pieces += (piece for name, value in each.attributes for piece in (name.encode(), value))
+        depth, node = waiting.pop()
+        pieces = [b"%d" % depth, node.name.encode("utf-8", "replace"), node.text]
+        pieces += (piece for name, value in node.attributes for piece in (name.encode(), value))
         for piece in pieces:
             digest.update(b"%d:" % len(piece) + piece)
-        waiting += ((depth + 1, child) for child in reversed(each.children))
+        waiting += ((depth + 1, child) for child in reversed(node.children))
     return digest.digest()

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from garrison.analysis.decoders.fields import add_note
+from garrison.analysis.decoders.fields import add_internal_field
 from garrison.analysis.event import FROM_NETWORK, Event
 from garrison.analysis.memory_table import THROTTLES, VALUE_BYTES, MemoryTable, Topic
 
@@ -115,14 +115,14 @@ class Throttles:
             joined: AlertSeries | None = self._table.get((self._topics[option.joins], *values))
             if joined is not None and joined.level >= level and joined.is_open(event.at, option.timeframe_s):
                 joined.count += 1
-                add_note(event, COUNT_FIELD, b"%d" % joined.count)
+                add_internal_field(event, COUNT_FIELD, b"%d" % joined.count)
                 return False
         key = (self._topics[option.series], *values)
         series: AlertSeries | None = self._table.get(key)
         is_admitted = True
         if series is not None and series.is_open(event.at, option.timeframe_s):
             is_admitted = series.add(level, event.at, option.timeframe_s)
-            add_note(event, COUNT_FIELD, b"%d" % series.count)
+            add_internal_field(event, COUNT_FIELD, b"%d" % series.count)
         elif option.opens:
             series = AlertSeries(event.at, level)
         else:

@@ -12,10 +12,10 @@ from itertools import islice
 from operator import itemgetter
 
 from garrison.analysis.event import STATIC_FIELDS
-from garrison.analysis.fault_report import DiagnosticReport, shown
+from garrison.analysis.fault_report import DiagnosticReport, printable_excerpt
 from garrison.analysis.patterns import osmatch
 from garrison.analysis.program import Rule, RuleNode, Search, Test
-from garrison.analysis.rules.rule_builder import RuleBuilder, weight
+from garrison.analysis.rules.rule_builder import RuleBuilder, sort_weight
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.source import Thresholds
 from garrison.analysis.starter import ROOT_IDS, is_starter
@@ -63,7 +63,7 @@ class TreeBuilder:
         self._broken: set[int] = set()
         self.rules: list[Rule] = []
 
-    def note_missing(self, ids: Iterable[int]) -> None:
+    def record_missing(self, ids: Iterable[int]) -> None:
         """Note rules that were left out with a fault, so that rules below them cause no second warning."""
         self._broken.update(ids)
 
@@ -110,24 +110,26 @@ class TreeBuilder:
             report.warn(
                 text.spot, "it overwrites no rule and is added as a new one", "use the id of an earlier rule"
             )
-        return self._place_new(text, lookups, report)
+        return self._insert_new_rule(text, lookups, report)
 
     def _has_decoders(self, text: RuleText, report: DiagnosticReport) -> bool:
         missing = [(name, spot) for name, spot in text.decoders if name not in self._decoder_names]
         for name, spot in missing:
             report.error(
-                spot, f"decoder {shown(name)!r} is unknown", "use the exact name of a loaded decoder"
+                spot,
+                f"decoder {printable_excerpt(name)!r} is unknown",
+                "use the exact name of a loaded decoder",
             )
             self._broken.add(text.id)
         return not missing
 
     # -- placing ----------------------------------------------------------------------------------------------------
 
-    def _place_new(self, text: RuleText, lookups: tuple[Test, ...], report: DiagnosticReport) -> bool:
+    def _insert_new_rule(self, text: RuleText, lookups: tuple[Test, ...], report: DiagnosticReport) -> bool:
         number = len(self.rules)
-        self._weights[number] = weight(text)
+        self._weights[number] = sort_weight(text)
         rule = self._builder.rule(text, number, lookups, None, shows_frequency=text.is_composite)
-        parents = self._parents(text, rule, report)
+        parents = self._find_parents(text, rule, report)
         if not parents and text.id >= ROOT_IDS:
             self._broken.add(text.id)
             return False
@@ -141,10 +143,10 @@ class TreeBuilder:
             rule.category = parent.rule.category
             self._insert(RuleNode(rule), parent)
         self._texts.setdefault(text.id, text)
-        rule.search = self._search(text, rule)
+        rule.search = self._build_search(text, rule)
         return True
 
-    def _parents(self, text: RuleText, rule: Rule, report: DiagnosticReport) -> list[RuleNode]:
+    def _find_parents(self, text: RuleText, rule: Rule, report: DiagnosticReport) -> list[RuleNode]:
         """Return the parent nodes; none after a warning. The order of the checks decides between several options."""
         sids, group = text.if_sid, text.if_group
         if sids is None and group is None and text.matched_group is not None:
@@ -158,16 +160,16 @@ class TreeBuilder:
             return self._parents_by_id(text, sids, report)
         if text.if_level is not None:
             wanted = text.if_level * 100
-            nodes = _preferred(
+            nodes = _prefer_non_fallback(
                 [node for node in self._nodes if self._weights[node.rule.number] >= wanted > 0]
             )
             if not nodes:
                 report.leave_out(spot, "no rule has that level or more", "use the level of an earlier rule")
             return nodes
         if group is not None:
-            nodes = _preferred(self._in_group(group))
+            nodes = _prefer_non_fallback(self._nodes_in_group(group))
             if not nodes:
-                reason = f"no earlier rule has a group like {shown(group)!r}"
+                reason = f"no earlier rule has a group like {printable_excerpt(group)!r}"
                 report.leave_out(spot, reason, "use a part of an earlier rule's groups")
             return nodes
         root = next((node for node in self._roots if node.rule.category == rule.category), None)
@@ -176,16 +178,16 @@ class TreeBuilder:
             report.leave_out(text.spot, reason, "add a parent with <if_sid>, or the file with the root rules")
         return [] if root is None else [root]
 
-    def _in_group(self, wanted: bytes) -> list[RuleNode]:
+    def _nodes_in_group(self, wanted: bytes) -> list[RuleNode]:
         """Return the nodes of all rules in a matching group, in loading order."""
         seen, matching = self._matching_groups.get(wanted, (0, []))
         fits = osmatch.compile_word_match(wanted)
         matching += filter(fits, islice(self._of_groups, seen, None))
         self._matching_groups[wanted] = len(self._of_groups), matching
-        found: list[tuple[int, RuleNode]] = []
+        numbered_nodes: list[tuple[int, RuleNode]] = []
         for groups in matching:
-            found += self._of_groups[groups].items()
-        return [node for _, node in sorted(found, key=itemgetter(0))]
+            numbered_nodes += self._of_groups[groups].items()
+        return [node for _, node in sorted(numbered_nodes, key=itemgetter(0))]
 
     def _parents_by_id(
         self, text: RuleText, sids: tuple[int, ...], report: DiagnosticReport
@@ -194,27 +196,27 @@ class TreeBuilder:
         missing = [sid for sid in sids if sid not in self._by_id and sid not in self._broken]
         if missing:
             several = "s" if len(missing) > 1 else ""
-            found = (
+            problem = (
                 f"its parent{several} {', '.join(map(str, missing))} {'are' if several else 'is'} not loaded"
             )
             expected = "use an earlier rule: one above it, or one in a file that sorts before"
-            (report.warn if parents else report.leave_out)(text.parent_spot, found, expected)
+            (report.warn if parents else report.leave_out)(text.parent_spot, problem, expected)
         return parents
 
     def _nodes_of(self, sid: int) -> list[RuleNode]:
-        """Return the nodes of a rule that a search from the roots finds; see `_is_found`."""
-        found = self._by_id.get(sid, [])
-        return found if len(found) < 2 else [node for node in found if self._is_found(node)]
+        """Return the nodes of a rule that a search from the roots finds; see `_is_reachable`."""
+        nodes = self._by_id.get(sid, [])
+        return nodes if len(nodes) < 2 else [node for node in nodes if self._is_reachable(node)]
 
-    def _is_found(self, node: RuleNode) -> bool:
+    def _is_reachable(self, node: RuleNode) -> bool:
         """Return False after a sibling with the same id: the specified search stops at the first one."""
         sid, step = node.rule.info.id, node
         while True:
             siblings, parent = self._places[id(step)]
-            for each in siblings:
-                if each is step:
+            for sibling in siblings:
+                if sibling is step:
                     break
-                if each.rule.info.id == sid:
+                if sibling.rule.info.id == sid:
                     return False
             if parent is None:
                 return True
@@ -224,10 +226,12 @@ class TreeBuilder:
         siblings = self._roots if parent is None else parent.children
         weight = self._weights[node.rule.number]
         if self._has_new_weights:
-            lighter = (at for at, each in enumerate(siblings) if self._weights[each.rule.number] < weight)
+            lighter = (
+                at for at, sibling in enumerate(siblings) if self._weights[sibling.rule.number] < weight
+            )
             place = next(lighter, len(siblings))
         else:  # the highest weight comes first
-            place = bisect_right(siblings, -weight, key=lambda each: -self._weights[each.rule.number])
+            place = bisect_right(siblings, -weight, key=lambda sibling: -self._weights[sibling.rule.number])
         siblings.insert(place, node)
         self._places[id(node)] = (siblings, parent)
         self._of_groups.setdefault(node.rule.info.groups, {})[len(self._nodes)] = node
@@ -236,7 +240,7 @@ class TreeBuilder:
 
     # -- composite rules ----------------------------------------------------------------------------------------------
 
-    def _search(self, text: RuleText, rule: Rule) -> Search | None:
+    def _build_search(self, text: RuleText, rule: Rule) -> Search | None:
         if not text.is_composite:
             return None
         window: int | None = None
@@ -273,7 +277,7 @@ class TreeBuilder:
     def _overwrite(self, text: RuleText, lookups: tuple[Test, ...], report: DiagnosticReport) -> None:
         nodes = self._by_id[text.id]
         old, first = nodes[0].rule, self._texts[text.id]
-        self._weights[old.number] = weight(text)
+        self._weights[old.number] = sort_weight(text)
         self._has_new_weights = True
         rule = self._builder.rule(
             text, old.number, lookups, old, shows_frequency=old.number in self._searched
@@ -349,6 +353,6 @@ def _needs_decoder(rule: Rule, site_decoders: Container[bytes]) -> bool:
     return any(isinstance(subject, bytes) or subject in (*STATIC_FIELDS, "user") for subject in subjects)
 
 
-def _preferred(nodes: list[RuleNode]) -> list[RuleNode]:
+def _prefer_non_fallback(nodes: list[RuleNode]) -> list[RuleNode]:
     """Return the nodes outside of the fallback; all if there are none."""
     return [node for node in nodes if not node.rule.is_fallback] or nodes

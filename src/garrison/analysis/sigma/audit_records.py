@@ -12,7 +12,7 @@ from __future__ import annotations
 import posixpath
 import re
 
-from garrison.analysis.decoders.audit_text import audit_arguments
+from garrison.analysis.decoders.audit_text import parse_audit_arguments
 from garrison.analysis.event import Event
 from garrison.analysis.sigma.record import SEPARATOR, WHOLE_TEXT, RecordReader, SigmaRecord, field_key
 
@@ -29,10 +29,10 @@ _UNLOGGED = (b"parentimage", b"parentcommandline", b"parentuser")
 _Values = dict[bytes, bytes]
 
 
-def _read(event: Event) -> list[SigmaRecord]:
+def _read_records(event: Event) -> list[SigmaRecord]:
     if _HEAD.match(event.log) is None:
         return []
-    parts = [_values_of(text) for text in _NEXT_RECORD.split(event.log) if not text.startswith(b"node=")]
+    parts = [_parse_fields(text) for text in _NEXT_RECORD.split(event.log) if not text.startswith(b"node=")]
     by_type = {values.get(b"type"): values for values in parts}
     call, folder = by_type.get(b"SYSCALL", {}), by_type.get(b"CWD", {}).get(b"cwd", b"")
     process = {
@@ -44,10 +44,10 @@ def _read(event: Event) -> list[SigmaRecord]:
         b"parentprocessid": call.get(b"ppid", b""),
     }
     records = [SigmaRecord((_AUDITD,), values) for values in parts]
-    if arguments := list(audit_arguments(event.log).values()):
+    if arguments := list(parse_audit_arguments(event.log).values()):
         # Without the record SYSCALL only the command's name is known. Rules expect a slash in front of it.
         image = process[b"image"] or posixpath.join(b"/", arguments[0])
-        if (started_as := _started_as(parts, folder)) and started_as != image:
+        if (started_as := _invoked_path(parts, folder)) and started_as != image:
             image += SEPARATOR + started_as
         records.append(
             SigmaRecord(
@@ -63,20 +63,20 @@ def _read(event: Event) -> list[SigmaRecord]:
     return records
 
 
-def _values_of(text: bytes) -> _Values:
+def _parse_fields(text: bytes) -> _Values:
     """Return the fields of one record. In an enriched log a field has two values: `uid=0` and `UID="root"`."""
-    found: dict[bytes, list[bytes]] = {WHOLE_TEXT: [text]}
+    fields: dict[bytes, list[bytes]] = {WHOLE_TEXT: [text]}
     is_execve = text.startswith(b"type=EXECVE ")
     for name, quoted, bare in _PAIR.findall(text):
         value = quoted or bare
         if (name in _ENCODED or (is_execve and _ARGUMENT.fullmatch(name))) and _HEX.fullmatch(bare):
             value = bytes.fromhex(bare.decode()).replace(SEPARATOR, b" ")
-            found[WHOLE_TEXT].append(value)
-        found.setdefault(field_key(name.partition(b"[")[0]), []).append(value)
-    return {key: (b"" if is_execve and key else SEPARATOR).join(values) for key, values in found.items()}
+            fields[WHOLE_TEXT].append(value)
+        fields.setdefault(field_key(name.partition(b"[")[0]), []).append(value)
+    return {key: (b"" if is_execve and key else SEPARATOR).join(values) for key, values in fields.items()}
 
 
-def _started_as(parts: list[_Values], folder: bytes) -> bytes:
+def _invoked_path(parts: list[_Values], folder: bytes) -> bytes:
     """Return the path in the first PATH record, by which a program was started; it may be a link or a script."""
     for values in parts:
         if (
@@ -90,4 +90,4 @@ def _started_as(parts: list[_Values], folder: bytes) -> bytes:
     return b""
 
 
-READER = RecordReader(_read, dict.fromkeys((_AUDITD, _PROCESS, _FILE)))
+READER = RecordReader(_read_records, dict.fromkeys((_AUDITD, _PROCESS, _FILE)))

@@ -27,21 +27,23 @@ def compile_sigma(files: tuple[SourceFile, ...], thresholds: Thresholds, *, filt
     return builder.program(filters)
 
 
-def shared_ids(program: SigmaProgram, tree_ids: set[int]) -> list[Diagnostic]:
+def warn_about_shared_ids(program: SigmaProgram, tree_ids: set[int]) -> list[Diagnostic]:
     """Return a warning for each Sigma rule whose number another rule has too."""
     taken, faults = set(tree_ids), []
     for info in program.rules.values():
         if info.id in taken:
-            faults.append(_fault(info, "another rule has the same id, so their alerts look alike"))
+            faults.append(_make_diagnostic(info, "another rule has the same id, so their alerts look alike"))
         taken.add(info.id)
     return faults
 
 
-def missing_decoders(program: SigmaProgram, names: Container[bytes]) -> list[Diagnostic]:
+def warn_about_missing_decoders(program: SigmaProgram, names: Container[bytes]) -> list[Diagnostic]:
     """Return a warning for each name of `--decoder` that no decoder has, at its first rule."""
     return [
-        _fault(program.rules[found.rules[0][0]], f"it cannot match, the decoder {name[:60]!r} is unknown")
-        for source, found in program.sources.items()
+        _make_diagnostic(
+            program.rules[source_rules.rules[0][0]], f"it cannot match, the decoder {name[:60]!r} is unknown"
+        )
+        for source, source_rules in program.sources.items()
         if (name := source.removeprefix(DECODER_SOURCE)) != source and name.encode() not in names
     ]
 
@@ -55,7 +57,9 @@ def in_counting_order(
         uuid: logic
         for uuid, logic in correlations.items()
         if uuid not in ordered
-        and all(each.uuid in detections or each.uuid in ordered for each in logic.rules)
+        and all(
+            counted_rule.uuid in detections or counted_rule.uuid in ordered for counted_rule in logic.rules
+        )
     }:
         ordered |= ready
     return ordered
@@ -72,19 +76,21 @@ class _SigmaBuilder:
     def add(self, rule: ConvertedRule, info: RuleInfo) -> None:
         logic = rule.logic
         if rule.uuid in self._rules:
-            self.faults.append(_fault(info, f"its copy in {self._rules[rule.uuid].path} is used"))
+            self.faults.append(_make_diagnostic(info, f"its copy in {self._rules[rule.uuid].path} is used"))
             return
         if isinstance(logic, CorrelationLogic):
             self._correlations[rule.uuid] = logic
         elif not is_known_source(logic.source):
             # No error, because a newer node may have written the set during an upgrade.
-            self.faults.append(_left_out(info, f"the log source {logic.source[:60]!r} is unknown"))
+            self.faults.append(
+                _dropped_rule_warning(info, f"the log source {logic.source[:60]!r} is unknown")
+            )
             return
         else:
             try:
                 self._tests[rule.uuid] = compile_formula(logic.condition)
             except ValueError as error:
-                self.faults.append(_fault(info, str(error)[:200], is_warning=False))
+                self.faults.append(_make_diagnostic(info, str(error)[:200], is_warning=False))
                 return
             self._formulas.setdefault(logic.source, {})[rule.uuid] = logic.condition
         self._rules[rule.uuid] = info
@@ -94,8 +100,12 @@ class _SigmaBuilder:
         for uuid in self._correlations:
             if uuid not in correlations:
                 reason = "the correlation counts a missing rule or itself"
-                self.faults.append(_left_out(self._rules.pop(uuid), reason))
-        counted = {(each.uuid, logic.generate) for logic in correlations.values() for each in logic.rules}
+                self.faults.append(_dropped_rule_warning(self._rules.pop(uuid), reason))
+        counted = {
+            (counted_rule.uuid, logic.generate)
+            for logic in correlations.values()
+            for counted_rule in logic.rules
+        }
         return SigmaProgram(
             rules=self._rules,
             sources={
@@ -112,17 +122,17 @@ class _SigmaBuilder:
         )
 
 
-def _fault(info: RuleInfo, text: str, *, is_warning: bool = True) -> Diagnostic:
-    found = f"Sigma rule {info.id}: {text}"
-    return Diagnostic(path=info.path, line=info.line, found=found, expected="", is_warning=is_warning)
+def _make_diagnostic(info: RuleInfo, text: str, *, is_warning: bool = True) -> Diagnostic:
+    problem = f"Sigma rule {info.id}: {text}"
+    return Diagnostic(path=info.path, line=info.line, found=problem, expected="", is_warning=is_warning)
 
 
-def _left_out(info: RuleInfo, reason: str) -> Diagnostic:
-    return replace(_fault(info, f"left out, {reason}"), drops_rule=True)
+def _dropped_rule_warning(info: RuleInfo, reason: str) -> Diagnostic:
+    return replace(_make_diagnostic(info, f"left out, {reason}"), drops_rule=True)
 
 
 def _info_of(rule: ConvertedRule, path: str, line: int, thresholds: Thresholds) -> RuleInfo:
-    techniques = tuple(each.encode() for each in rule.techniques)
+    techniques = tuple(technique.encode() for technique in rule.techniques)
     return RuleInfo(
         id=rule.id,
         level=rule.level,

@@ -11,7 +11,7 @@ import operator
 from collections.abc import Callable
 from typing import Final
 
-from garrison.analysis.patterns.linear import utf8_finder
+from garrison.analysis.patterns.linear import compile_utf8_finder
 from garrison.analysis.sigma import model
 from garrison.analysis.sigma.record import EDGE, SigmaRecord, field_key
 
@@ -42,9 +42,9 @@ def compile_formula(formula: model.Formula, depth: int = 0, is_negated: bool = F
     if depth > MAX_DEPTH:
         raise ValueError(TOO_DEEP)
     if isinstance(formula, model.Conjunction):
-        return _all([compile_formula(part, depth + 1, is_negated) for part in formula.parts])
+        return _all_of([compile_formula(part, depth + 1, is_negated) for part in formula.parts])
     if isinstance(formula, model.Disjunction):
-        return _any([compile_formula(part, depth + 1, is_negated) for part in formula.parts])
+        return _any_of([compile_formula(part, depth + 1, is_negated) for part in formula.parts])
     if isinstance(formula, model.Negation):
         inner = compile_formula(formula.part, depth + 1, not is_negated)
         return lambda record: not inner(record)
@@ -71,11 +71,11 @@ def _field_test(key: bytes, test: model.FieldTest) -> RecordTest:
     if isinstance(test, model.ExistsTest):
         return _has_needle(key, [EDGE])
     if isinstance(test, model.RegexTest):
-        return _any_value(key, _expression(test.pattern))
+        return _any_value(key, _compile_regex_test(test.pattern))
     if isinstance(test, model.NetworkTest):
-        return _any_value(key, _in_network(test.network))
+        return _any_value(key, _compile_network_test(test.network))
     if isinstance(test, model.NumberTest):
-        return _any_value(key, _comparison(test))
+        return _any_value(key, _compile_comparison(test))
     other = field_key(test.other.encode())
     before, after = _EDGES[test.relation]
     return lambda record: any(
@@ -83,7 +83,7 @@ def _field_test(key: bytes, test: model.FieldTest) -> RecordTest:
     )
 
 
-def _all(parts: list[RecordTest]) -> RecordTest:
+def _all_of(parts: list[RecordTest]) -> RecordTest:
     def test(record: SigmaRecord) -> bool:
         for part in parts:  # noqa: SIM110 - a generator costs more than most parts
             if not part(record):
@@ -93,7 +93,7 @@ def _all(parts: list[RecordTest]) -> RecordTest:
     return test
 
 
-def _any(parts: list[RecordTest]) -> RecordTest:
+def _any_of(parts: list[RecordTest]) -> RecordTest:
     def test(record: SigmaRecord) -> bool:
         for part in parts:  # noqa: SIM110 - a generator costs more than most parts
             if part(record):
@@ -118,8 +118,8 @@ def _any_value(key: bytes, holds: _ValueTest) -> RecordTest:
     return lambda record: any(map(holds, record.texts(key)))
 
 
-def _expression(pattern: str) -> _ValueTest:
-    find = utf8_finder(pattern.encode())
+def _compile_regex_test(pattern: str) -> _ValueTest:
+    find = compile_utf8_finder(pattern.encode())
     if find is None:
         raise ValueError(f"the expression {pattern[:60]!r} is invalid or too large for RE2")
     return lambda value: find(_as_utf8(value)) >= 0
@@ -130,7 +130,7 @@ def _as_utf8(value: bytes) -> bytes:
     return value if value.isascii() else value.decode("utf-8", "replace").encode()
 
 
-def _in_network(text: str) -> _ValueTest:
+def _compile_network_test(text: str) -> _ValueTest:
     network = ipaddress.ip_network(text)
 
     def holds(value: bytes) -> bool:
@@ -144,7 +144,7 @@ def _in_network(text: str) -> _ValueTest:
     return holds
 
 
-def _comparison(test: model.NumberTest) -> _ValueTest:
+def _compile_comparison(test: model.NumberTest) -> _ValueTest:
     compare = _RELATIONS[test.relation]
 
     def holds(value: bytes) -> bool:

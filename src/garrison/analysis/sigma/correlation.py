@@ -41,7 +41,7 @@ class CorrelationGroups:
                 continue
             key = ((SIGMA_GROUPS, uuid.encode(), b""), logic, group)
             entries: _Entries = self._table.get(key) or {}
-            if self._completes(entries, logic, step, record, event.at):
+            if self._add_and_check_complete(entries, logic, step, record, event.at):
                 self._table.remove(key)
                 return record
             if entries:
@@ -52,7 +52,7 @@ class CorrelationGroups:
                 )
         return None
 
-    def _completes(
+    def _add_and_check_complete(
         self, entries: _Entries, logic: CorrelationLogic, step: int, record: SigmaRecord, at: float
     ) -> bool:
         earliest = at - logic.timespan_s

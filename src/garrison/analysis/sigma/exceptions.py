@@ -30,17 +30,19 @@ class SigmaExceptions:
         uuids = [self._uuids[parent] for parent in parents if parent in self._uuids]
         if not uuids or any(parent in self._tree_ids for parent in parents):
             return False
-        if advice := _advice(rule):
-            found = f"rule {rule.id}: it is no valid exception to a Sigma rule"
-            report.leave_out(rule.parent_spot, found, advice)
+        if advice := _suggest_fix(rule):
+            problem = f"rule {rule.id}: it is no valid exception to a Sigma rule"
+            report.leave_out(rule.parent_spot, problem, advice)
             self.left_out += 1
         else:
             for uuid in uuids:
-                self.by_uuid.setdefault(uuid, []).append(tuple([each.test for each in rule.conditions]))
+                self.by_uuid.setdefault(uuid, []).append(
+                    tuple([condition.test for condition in rule.conditions])
+                )
         return True
 
 
-def _advice(rule: RuleText) -> str:
+def _suggest_fix(rule: RuleText) -> str:
     if rule.level and "no_log" not in rule.options:
         return 'use level="0"; Sigma rules have no children that alert'
     if rule.is_composite or rule.keeps_difference or rule.asks_first_seen or rule.lists or rule.decoders:

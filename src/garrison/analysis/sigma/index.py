@@ -28,13 +28,13 @@ Demand = frozenset[tuple[bytes, bytes]]
 """Pairs of a field's key and a folded text."""
 
 
-def demands_of(formula: model.Formula) -> list[Demand]:
+def requirements_of(formula: model.Formula) -> list[Demand]:
     """Return up to MAX_DEMANDS demands that every matching record meets, the most selective first."""
     if isinstance(formula, model.Conjunction):
-        found = dict.fromkeys([demand for part in formula.parts for demand in demands_of(part)])
-        return sorted(found, key=_commonness)[:MAX_DEMANDS]
+        requirements = dict.fromkeys([demand for part in formula.parts for demand in requirements_of(part)])
+        return sorted(requirements, key=_commonness)[:MAX_DEMANDS]
     if isinstance(formula, model.Disjunction):
-        branches = [demands_of(part) for part in formula.parts]
+        branches = [requirements_of(part) for part in formula.parts]
         if not all(branches):
             return []
         return [
@@ -42,13 +42,13 @@ def demands_of(formula: model.Formula) -> list[Demand]:
             for rank in range(max(map(len, branches), default=0))
         ]
     if isinstance(formula, model.TextTest):
-        return _demand(formula.field, needles_of(formula))
+        return _make_requirement(formula.field, needles_of(formula))
     if isinstance(formula, model.RegexTest) and formula.pattern.isascii():
-        return _demand(formula.field, list(required_literals(formula.pattern.encode())))
+        return _make_requirement(formula.field, list(required_literals(formula.pattern.encode())))
     return []
 
 
-def _demand(field: str, texts: list[bytes]) -> list[Demand]:
+def _make_requirement(field: str, texts: list[bytes]) -> list[Demand]:
     if not texts or any(not text or b"\0" in text for text in texts):
         return []
     key = field_key(field.encode())
@@ -106,7 +106,7 @@ class DemandIndex:
         self._always_met = 0
         fields: dict[bytes, dict[bytes, int]] = {}
         for place, formula in enumerate(formulas):
-            demands = demands_of(formula)
+            demands = requirements_of(formula)
             for rank in range(MAX_DEMANDS):
                 bit = 1 << (rank * self._count + place)
                 if rank >= len(demands):

@@ -17,7 +17,7 @@ import orjson
 
 from garrison.analysis.decoders import cjson
 from garrison.analysis.event import Event
-from garrison.analysis.modules.module_json import encoded, is_object, member, members
+from garrison.analysis.modules.module_json import encode_text, is_object, member, members
 from garrison.analysis.sigma.record import SEPARATOR, WHOLE_TEXT, RecordReader, SigmaRecord, field_key
 
 MAX_LEVELS = 12
@@ -127,44 +127,46 @@ PRODUCTS = (
 )
 
 
-def _marks_of(product: JsonProduct) -> dict[str, list[str]]:
+def _parse_marks(product: JsonProduct) -> dict[str, list[str]]:
     marks = (mark.partition("=") for mark in product.marks)
     return {name.lower(): values.split("|") if values else [] for name, _, values in marks}
 
 
-_MARKS = [(product, _marks_of(product)) for product in PRODUCTS]
+_MARKS = [(product, _parse_marks(product)) for product in PRODUCTS]
 
 
-def _read(event: Event) -> list[SigmaRecord]:
+def _read_records(event: Event) -> list[SigmaRecord]:
     if not event.log.startswith(b"{"):
         return []
     try:
-        found = _unwrapped(cjson.parse_quickly(event.log))
+        log_members = _unwrap_members(cjson.parse_quickly(event.log))
     except cjson.NotJson:  # the JSON decoder reports it
         return []
-    top = {name.lower(): value for name, value in found}
+    top = {name.lower(): value for name, value in log_members}
     for product, marks in _MARKS:
         if marks.keys() <= top.keys() and all(
             not values or (isinstance(top[name], str | int) and str(top[name]) in values)
             for name, values in marks.items()
         ):
-            return [SigmaRecord(product.sources, _values(product, found) | {WHOLE_TEXT: event.log})]
+            return [
+                SigmaRecord(product.sources, _collect_fields(product, log_members) | {WHOLE_TEXT: event.log})
+            ]
     return []
 
 
-def _unwrapped(log: Any) -> list[tuple[str, Any]]:
+def _unwrap_members(log: Any) -> list[tuple[str, Any]]:
     """Return the members of a log, and those inside a module's wrapper and inside Azure's `properties`."""
     module = member(log, "integration")
-    found = [(name, value) for name, value in members(log) if name != module]
+    own_members = [(name, value) for name, value in members(log) if name != module]
     if isinstance(module, str):
-        found += members(member(log, module))
-    return [*members(member(log, "properties")), *found]
+        own_members += members(member(log, module))
+    return [*members(member(log, "properties")), *own_members]
 
 
-def _values(product: JsonProduct, found: list[tuple[str, Any]]) -> dict[bytes, bytes]:
+def _collect_fields(product: JsonProduct, found: list[tuple[str, Any]]) -> dict[bytes, bytes]:
     lists: dict[bytes, list[bytes]] = {}
     for name, value in found:
-        _collect(lists, field_key(encoded(name)), value, 1)
+        _add_value(lists, field_key(encode_text(name)), value, 1)
     for theirs, ours in product.names.items():
         lists.setdefault(field_key(theirs.encode()), []).extend(lists.get(field_key(ours.encode()), []))
     if _PROCESS in product.sources:
@@ -176,27 +178,27 @@ def _values(product: JsonProduct, found: list[tuple[str, Any]]) -> dict[bytes, b
     return {key: SEPARATOR.join(dict.fromkeys(filter(None, texts))) for key, texts in lists.items()}
 
 
-def _collect(lists: dict[bytes, list[bytes]], key: bytes, value: Any, level: int) -> None:
+def _add_value(lists: dict[bytes, list[bytes]], key: bytes, value: Any, level: int) -> None:
     """Add a value under `key`: an array element by element, an object as its text and as its members."""
     if value is None or len(key) > MAX_NAME_BYTES:
         return
     if type(value) is list and level < MAX_LEVELS:
         for element in value:
-            _collect(lists, key, element, level + 1)
+            _add_value(lists, key, element, level + 1)
         return
-    lists.setdefault(key, []).append(encoded(value) if isinstance(value, str) else _printed(value))
+    lists.setdefault(key, []).append(encode_text(value) if isinstance(value, str) else _format_value(value))
     if is_object(value) and level < MAX_LEVELS:
         for name, inner in members(value):
-            _collect(lists, key + b"." + field_key(encoded(name)), inner, level + 1)
+            _add_value(lists, key + b"." + field_key(encode_text(name)), inner, level + 1)
 
 
-def _printed(value: Any) -> bytes:
+def _format_value(value: Any) -> bytes:
     if isinstance(value, float):
-        return cjson.number_text(value).encode()
+        return cjson.format_number(value).encode()
     try:
         return orjson.dumps(value, option=orjson.OPT_PASSTHROUGH_SUBCLASS)
     except TypeError:  # a value of the tolerant parser
-        return encoded(cjson.print_compact(value))
+        return encode_text(cjson.format_compact(value))
 
 
-READER = RecordReader(_read, {source: None for product in PRODUCTS for source in product.sources})
+READER = RecordReader(_read_records, {source: None for product in PRODUCTS for source in product.sources})

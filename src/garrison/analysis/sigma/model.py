@@ -158,6 +158,6 @@ def decode_set(file: SourceFile, faults: list[Diagnostic]) -> dict[int, Converte
         try:
             rules[line] = msgspec.json.decode(text, type=ConvertedRule)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            found, expected = printable(str(error), 200), "a rule that `garrison sigma` wrote"
-            faults.append(Diagnostic(path=file.path, line=line, found=found, expected=expected))
+            problem, expected = printable(str(error), 200), "a rule that `garrison sigma` wrote"
+            faults.append(Diagnostic(path=file.path, line=line, found=problem, expected=expected))
     return rules

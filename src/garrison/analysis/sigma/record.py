@@ -61,11 +61,11 @@ class SigmaRecord:
 
     def folded(self, key: bytes) -> bytes:
         """Return the values in lower case between edges; empty if the field is missing, empty or `-`."""
-        found = self._folded.get(key)
-        if found is None:
+        folded_text = self._folded.get(key)
+        if folded_text is None:
             value = self._value(key)
-            found = self._folded[key] = EDGE + value.translate(_FOLDING) + EDGE if value else b""
-        return found
+            folded_text = self._folded[key] = EDGE + value.translate(_FOLDING) + EDGE if value else b""
+        return folded_text
 
 
 @dataclass(frozen=True, slots=True)

@@ -66,7 +66,7 @@ class SigmaMatcher:
         alerting = frozenset(matched) - program.silent
         if not alerting:
             return None
-        info = self._combined(alerting)
+        info = self._cached_combined_rule(alerting)
         for match in info.matches:
             memory.fired[match.id] = memory.fired.get(match.id, 0) + 1
         return Verdict(
@@ -94,20 +94,24 @@ class SigmaMatcher:
             if uuid not in matched and test(record):
                 matched[uuid] = record
 
-    def _combined(self, uuids: frozenset[str]) -> RuleInfo:
-        found = self._combinations.get(uuids)
-        if found is None:
+    def _cached_combined_rule(self, uuids: frozenset[str]) -> RuleInfo:
+        combined = self._combinations.get(uuids)
+        if combined is None:
             if len(self._combinations) >= MAX_COMBINATIONS:
                 self._combinations.clear()
-            found = self._combinations[uuids] = _combine([self._program.rules[uuid] for uuid in uuids])
-        return found
+            combined = self._combinations[uuids] = _combine_rules(
+                [self._program.rules[uuid] for uuid in uuids]
+            )
+        return combined
 
 
-def _combine(rules: list[RuleInfo]) -> RuleInfo:
+def _combine_rules(rules: list[RuleInfo]) -> RuleInfo:
     """Return the rule with the highest level and then the lowest id, with the groups and techniques of all."""
     rules = sorted(rules, key=lambda rule: (-rule.level, rule.id))
     matches = tuple([rule.matches[0] for rule in rules])
-    techniques = dict.fromkeys([each for rule in rules if rule.mitre is not None for each in rule.mitre.ids])
+    techniques = dict.fromkeys(
+        [technique for rule in rules if rule.mitre is not None for technique in rule.mitre.ids]
+    )
     return replace(
         rules[0],
         groups=rules[0].groups + "".join([f"sigma_{match.uuid}," for match in matches[:MAX_GROUPS]]).encode(),

@@ -79,14 +79,14 @@ def _read_syslog(event: Event) -> list[SigmaRecord]:
 def _read_request(event: Event) -> list[SigmaRecord]:
     source, static = "webserver", event.static
     host = referrer = agent = server = b""
-    if found := _ACCESS.match(event.log):
-        host, client, user, request, status, referrer, agent = found.groups(b"")
+    if match := _ACCESS.match(event.log):
+        host, client, user, request, status, referrer, agent = match.groups(b"")
         method, _, url = (request.rpartition(b" HTTP/")[0] or request).partition(b" ")
-        if _SQUID_RESULT.match(event.log, found.end()):
+        if _SQUID_RESULT.match(event.log, match.end()):
             source = "proxy"
-    elif found := _SQUID.match(event.log):
+    elif match := _SQUID.match(event.log):
         source = "proxy"
-        client, status, method, url, user, server = found.groups()
+        client, status, method, url, user, server = match.groups()
     elif event.category == "web-log" and "url" in static and "id" in static:
         client, user, method = (static.get(name, b"") for name in ("srcip", "srcuser", "protocol"))
         url, status = static["url"], static["id"]
@@ -110,21 +110,21 @@ def _read_request(event: Event) -> list[SigmaRecord]:
 
 def _url_values(url: bytes, host: bytes) -> dict[bytes, bytes]:
     """Return the parts of a URL. Public rules use `uri` with and without host, and `query` with and without path."""
-    found = _URL.match(url)
-    assert found is not None
-    target = found[2]
+    match = _URL.match(url)
+    assert match is not None
+    target = match[2]
     path, _, query = target.partition(b"?")
     _, dot, extension = path.rpartition(b"/")[2].rpartition(b".")
     return {
-        **dict.fromkeys((b"cs-host", b"r-dns"), found[1] or host),
-        **dict.fromkeys((b"c-uri", b"cs-uri"), _either(url, target)),
+        **dict.fromkeys((b"cs-host", b"r-dns"), match[1] or host),
+        **dict.fromkeys((b"c-uri", b"cs-uri"), _join_alternatives(url, target)),
         **dict.fromkeys((b"c-uri-stem", b"cs-uri-stem"), path),
-        **dict.fromkeys((b"c-uri-query", b"cs-uri-query"), _either(target, query)),
+        **dict.fromkeys((b"c-uri-query", b"cs-uri-query"), _join_alternatives(target, query)),
         b"c-uri-extension": extension if dot else b"",
     }
 
 
-def _either(whole: bytes, part: bytes) -> bytes:
+def _join_alternatives(whole: bytes, part: bytes) -> bytes:
     return whole + SEPARATOR + part if part and part != whole else whole
 
 
@@ -132,9 +132,9 @@ def _read_query(event: Event) -> list[SigmaRecord]:
     if event.log.startswith(b"{"):
         return []
     for program, pattern in _QUERIES.items():
-        if event.program_name in (program, None) and (found := pattern.search(event.log)):
-            query = found["name"].removesuffix(b".")
-            values = {b"query": query, b"recordtype": found["type"], b"srcip": found["ip"]}
+        if event.program_name in (program, None) and (match := pattern.search(event.log)):
+            query = match["name"].removesuffix(b".")
+            values = {b"query": query, b"recordtype": match["type"], b"srcip": match["ip"]}
             return [SigmaRecord(("dns",), values, (b"answer",))]
     return []
 

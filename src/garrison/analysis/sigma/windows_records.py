@@ -160,14 +160,14 @@ def _read_windows(event: Event) -> list[SigmaRecord]:
     sources = _SOURCES.get((channel, event_id)) or _SOURCES.get((channel, b""), ("windows",))
     # The event's own data follows the section `system`, so it wins if both have a name, such as ProcessId.
     values = {_key_of(name[:MAX_REMEMBERED_NAME]): value for name, value in event.dynamic}
-    _add_names(values, _COMMON_NAMES)
+    _add_aliases(values, _COMMON_NAMES)
     if b"auditpolicychangesid" in values:  # rules expect the codes, which the decoder has replaced by words
         values[b"auditpolicychanges"] = values[b"auditpolicychangesid"]
     if event_id == b"4688":
-        _add_process(values)
+        _add_process_fields(values)
         return [SigmaRecord(sources, values, _UNLOGGED_BY_4688)]
     if sources[-1] == "antivirus":
-        _add_names(values, _ANTIVIRUS_NAMES)
+        _add_aliases(values, _ANTIVIRUS_NAMES)
     elif sources[-1] == "windows/registry_event" and values.get(b"eventtype") in _REGISTRY_CHANGES:
         sources = (*sources, _REGISTRY_CHANGES[values[b"eventtype"]])
     return [SigmaRecord(sources, values)]
@@ -179,15 +179,15 @@ def _key_of(name: bytes) -> bytes:
     return field_key(name.split(b".", 2)[-1]) or b"."
 
 
-def _add_names(values: dict[bytes, bytes], names: dict[bytes, bytes]) -> None:
+def _add_aliases(values: dict[bytes, bytes], names: dict[bytes, bytes]) -> None:
     for theirs, ours in names.items():
         if ours in values:
             values.setdefault(theirs, values[ours])
 
 
-def _add_process(values: dict[bytes, bytes]) -> None:
+def _add_process_fields(values: dict[bytes, bytes]) -> None:
     """Add Sysmon's fields to event 4688. It names a target user only if the process runs as another user."""
-    _add_names(values, _PROCESS_NAMES)
+    _add_aliases(values, _PROCESS_NAMES)
     values[b"integritylevel"] = _INTEGRITY_LEVELS.get(values.get(b"mandatorylabel", b""), b"")
     role = b"target" if b"targetusername" in values else b"subject"
     values[b"logonid"] = values.get(role + b"logonid", b"")

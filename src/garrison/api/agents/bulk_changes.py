@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from garrison.api.agents.items import AgentRow
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.cluster.audit.changes import Kind, of_agents
+from garrison.cluster.audit.changes import Kind, describe_agent_change
 from garrison.core.batches import batched
 from garrison.core.tasks import run_all
 
@@ -17,14 +17,14 @@ MAX_AT_ONCE = 50
 
 
 @asynccontextmanager
-async def recorded(call: Call, api: Api, kind: Kind, what: str = "") -> AsyncIterator[list[str]]:
+async def record_changed_agents(call: Call, api: Api, kind: Kind, what: str = "") -> AsyncIterator[list[str]]:
     """Collect the ids of changed agents and record them in the journal, even when the call ends early."""
     done: list[str] = []
     try:
         yield done
     finally:
         if done:
-            await api.cluster.note(kind, of_agents(sorted(done, key=int), what), call.who)
+            await api.cluster.note(kind, describe_agent_change(sorted(done, key=int), what), call.who)
 
 
 async def change_each(rows: Iterable[AgentRow], change: Callable[[AgentRow], Awaitable[None]]) -> None:

@@ -8,20 +8,20 @@ from typing import Any
 
 from garrison.access.rights import Facts
 from garrison.api.agents import filters, items
-from garrison.api.agents.bulk_changes import change_each, recorded
+from garrison.api.agents.bulk_changes import change_each, record_changed_agents
 from garrison.api.agents.items import AgentRow
-from garrison.api.agents.views import facts_of, find_row, key_text, selected
+from garrison.api.agents.views import encode_agent_key, facts_of, find_row, select_rows
 from garrison.api.http import envelope
 from garrison.api.http.codes import REGISTRY_CODES
 from garrison.api.http.envelope import Failures, result_texts
-from garrison.api.http.errors import failure, malformed
+from garrison.api.http.errors import failure, malformed_request_error
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.cluster.rpc.agents import AddAgent, RemoveAgent
 from garrison.cluster.rpc.groups import AssignGroup, UnassignGroup
 from garrison.core.errors import Refused
 from garrison.query import list_filter
-from garrison.query.evaluator import item_test
+from garrison.query.evaluator import make_item_predicate
 from garrison.query.syntax import DATABASE_LIST
 
 Answer = dict[str, Any]
@@ -36,26 +36,30 @@ OUT_OF_GROUP = result_texts("agents", "were removed from the group")
 # -- adding and deleting ----------------------------------------------------------------------------------------
 
 
-async def add(call: Call, api: Api) -> Answer:
+async def add_agent(call: Call, api: Api) -> Answer:
     """Add an agent. It replaces an existing one only when `force` allows it."""
-    force = items.force_of(call.body) if "force" in call.body else None
-    return await _add(call, api, AddAgent(call.body["name"], call.body.get("ip", "any"), force=force))
+    force = items.parse_force_option(call.body) if "force" in call.body else None
+    return await _register_agent(
+        call, api, AddAgent(call.body["name"], call.body.get("ip", "any"), force=force)
+    )
 
 
-async def add_quick(call: Call, api: Api) -> Answer:
+async def add_agent_quick(call: Call, api: Api) -> Answer:
     """Add an agent that may connect from any address."""
-    return await _add(call, api, AddAgent(call["agent_name"]))
+    return await _register_agent(call, api, AddAgent(call["agent_name"]))
 
 
-async def insert(call: Call, api: Api) -> Answer:
+async def insert_agent(call: Call, api: Api) -> Answer:
     """Add an agent with a given id and key. It may replace an existing one."""
-    body, force = call.body, items.force_of(call.body)
+    body, force = call.body, items.parse_force_option(call.body)
     if (key := body.get("key")) is not None and len(key) < 64:
         raise failure(1709)
-    return await _add(call, api, AddAgent(body["name"], body.get("ip", "any"), body.get("id"), key, force))
+    return await _register_agent(
+        call, api, AddAgent(body["name"], body.get("ip", "any"), body.get("id"), key, force)
+    )
 
 
-async def _add(call: Call, api: Api, request: AddAgent) -> Answer:
+async def _register_agent(call: Call, api: Api, request: AddAgent) -> Answer:
     name, ip = request.name, request.ip
     call.rights.require("agent:create")
     if len(name) > MAX_NAME:
@@ -68,10 +72,12 @@ async def _add(call: Call, api: Api, request: AddAgent) -> Answer:
         code = REGISTRY_CODES.get(error.code, error.code)
         if error.code == 9005:
             code = 1705 if name == api.cluster.host_name else 0
-        raise (failure(code, error.message) if code else malformed(f"name: {error.message}")) from error
+        raise (
+            failure(code, error.message) if code else malformed_request_error(f"name: {error.message}")
+        ) from error
     agent = api.agents.agent(made.id)
     address = agent.ip if agent is not None else ip
-    return envelope.data_result({"id": made.id, "key": key_text(made.id, name, address, made.key)})
+    return envelope.data_result({"id": made.id, "key": encode_agent_key(made.id, name, address, made.key)})
 
 
 def _is_address(text: str) -> bool:
@@ -82,13 +88,13 @@ def _is_address(text: str) -> bool:
     return "%" not in text
 
 
-async def delete(call: Call, api: Api) -> Answer:
+async def delete_agents(call: Call, api: Api) -> Answer:
     """Delete the agents that meet all conditions. Agents named by the caller that do not meet them are failures."""
     given, texts = call["agents_list"], result_texts("agents", "were deleted")
     is_all, failures = "all" in given, Failures()
-    rows = selected(call, api, "agent:delete", () if is_all else given, failures)
-    is_wanted = _conditions(call)
-    async with recorded(call, api, "agent removed", "purged" if call["purge"] else "") as gone:
+    rows = select_rows(call, api, "agent:delete", () if is_all else given, failures)
+    is_wanted = _build_delete_filter(call)
+    async with record_changed_agents(call, api, "agent removed", "purged" if call["purge"] else "") as gone:
 
         async def remove(row: AgentRow) -> None:
             identity = row.agent.id
@@ -111,12 +117,12 @@ async def delete(call: Call, api: Api) -> Answer:
     return envelope.list_result(sorted(gone, key=int), Failures() if is_all else failures, texts)
 
 
-def _conditions(call: Call) -> Callable[[AgentRow], bool] | None:
+def _build_delete_filter(call: Call) -> Callable[[AgentRow], bool] | None:
     is_wanted = filters.row_filter(call.values, call.at)
     if not call["q"]:
         return is_wanted
-    check_of = list_filter.checks_for(items.FIELDS, DATABASE_LIST, call.at)
-    test = item_test(list_filter.parse(call["q"], DATABASE_LIST), check_of, items.SHAPE.get)
+    check_of = list_filter.make_clause_compiler(items.FIELDS, DATABASE_LIST, call.at)
+    test = make_item_predicate(list_filter.parse(call["q"], DATABASE_LIST), check_of, items.SHAPE.get)
     return lambda row: (is_wanted is None or is_wanted(row)) and test(row)
 
 
@@ -158,12 +164,12 @@ async def assign_one(call: Call, api: Api) -> Answer:
     return envelope.list_result([], failures, IN_GROUP)
 
 
-async def assign(call: Call, api: Api) -> Answer:
+async def assign_many(call: Call, api: Api) -> Answer:
     """Add several or all agents to a group."""
     given, group, failures = call["agents_list"], call["group_id"], Failures()
     require_group_access(call, api, group)
-    rows = selected(call, api, "agent:modify_group", given, failures)
-    async with recorded(call, api, "group assigned", group) as done:
+    rows = select_rows(call, api, "agent:modify_group", given, failures)
+    async with record_changed_agents(call, api, "group assigned", group) as done:
 
         async def add_to_group(row: AgentRow) -> None:
             if await _assign(call, api, row, group, failures, is_noted=False):
@@ -235,15 +241,15 @@ async def unassign_all_of(call: Call, api: Api) -> Answer:
     return envelope.list_result(sorted(done), failures, result_texts("groups", "were left"))
 
 
-async def unassign(call: Call, api: Api) -> Answer:
+async def unassign_many(call: Call, api: Api) -> Answer:
     """Remove several or all members from a group."""
     given, group, failures = call["agents_list"], call["group_id"], Failures()
     require_group_access(call, api, group)
     is_all = "all" in given
-    rows = selected(call, api, "agent:modify_group", () if is_all else given, failures)
+    rows = select_rows(call, api, "agent:modify_group", () if is_all else given, failures)
     if is_all:
         rows = [row for row in rows if group in row.agent.groups]
-    async with recorded(call, api, "group unassigned", group) as done:
+    async with record_changed_agents(call, api, "group unassigned", group) as done:
 
         async def take_from_group(row: AgentRow) -> None:
             if code := await _unassign(call, api, row, group, is_noted=False):

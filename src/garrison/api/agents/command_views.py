@@ -9,19 +9,19 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from garrison.api.agents.bulk_changes import recorded
+from garrison.api.agents.bulk_changes import record_changed_agents
 from garrison.api.agents.items import MANAGER_ID, AgentRow
 from garrison.api.agents.statistics import FIRST, CollectorPages, agent_item
-from garrison.api.agents.views import all_rows, facts_of, required_row, selected, visible
+from garrison.api.agents.views import all_rows, facts_of, required_row, select_rows, visible_rows
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
-from garrison.api.http.errors import ApiError, failure, malformed
-from garrison.api.http.formats import moment
+from garrison.api.http.errors import ApiError, failure, malformed_request_error
+from garrison.api.http.formats import format_timestamp
 from garrison.api.http.routes import Call
 from garrison.api.nodes.statistics import DAEMONS, agent_metrics
 from garrison.api.ports import Api
 from garrison.api.rpc import ShowDaemonFigures, ShowLiveConfiguration
-from garrison.cluster.audit.entries import ORDER_KINDS, response_of
+from garrison.cluster.audit.entries import ORDER_KINDS, describe_active_response
 from garrison.cluster.rpc.agents import (
     AskAgent,
     OrderResponse,
@@ -31,10 +31,10 @@ from garrison.cluster.rpc.agents import (
     ScanAgents,
     ShowAgentTraffic,
 )
-from garrison.config.settings import shown_json
+from garrison.config.settings import redact_json
 from garrison.core.batches import batched
 from garrison.core.errors import CoordinationError, Refused
-from garrison.query.checks import version_of
+from garrison.query.checks import parse_version
 
 Answer = dict[str, Any]
 
@@ -92,19 +92,19 @@ async def reconnect_many(call: Call, api: Api) -> Answer:
     return await _send_to_many(call, api, ReconnectAgents(), "agent:reconnect")
 
 
-async def scan(action: str, call: Call, api: Api) -> Answer:
+async def start_scan(action: str, call: Call, api: Api) -> Answer:
     """Start a scan on several or all agents. One order starts both file integrity and rootcheck."""
     return await _send_to_many(call, api, ScanAgents(), action)
 
 
 async def _send_to_many(call: Call, api: Api, order: OrderToAgents, action: str) -> Answer:
     given, failures = call["agents_list"], Failures()
-    rows = selected(call, api, action, given, failures)
-    done = await _send(call, api, order, rows, failures)
+    rows = select_rows(call, api, action, given, failures)
+    done = await _send_command(call, api, order, rows, failures)
     return envelope.list_result(done, failures if given else Failures(), SENT)
 
 
-async def _send(
+async def _send_command(
     call: Call, api: Api, order: OrderToAgents, rows: Sequence[AgentRow], failures: Failures
 ) -> list[str]:
     """Send the command to the active agents and return their ids. Codes 1703, 1707."""
@@ -115,7 +115,11 @@ async def _send(
         else:
             failures.add(row.agent.id, 1703 if row.is_manager else 1707)
     kind = ORDER_KINDS.get(type(order))  # a scan changes nothing, so the journal has no entry for it
-    async with recorded(call, api, kind, response_of(order)) if kind else nullcontext(list[str]()) as done:
+    async with (
+        record_changed_agents(call, api, kind, describe_active_response(order))
+        if kind
+        else nullcontext(list[str]()) as done
+    ):
         for some in batched(active, MAX_AGENTS_PER_COMMAND):
             answer = await api.cluster.do(replace(order, ids=some), call.who, is_noted=False)
             reached = set(answer.reached)
@@ -125,19 +129,19 @@ async def _send(
     return sorted(done, key=int)
 
 
-async def respond(call: Call, api: Api) -> Answer:
+async def run_active_response(call: Call, api: Api) -> Answer:
     """Run an active response on several or all agents. Errors 1650, 1652."""
     given, failures = call["agents_list"], Failures()
     name, words = call.body["command"], call.body.get("arguments", [])
     if not name.removeprefix("!"):
         raise failure(1650)
     if "all" in given and "ar-all" not in api.settings.get("compat.lenient"):
-        raise malformed(
+        raise malformed_request_error(
             "agents_list: 'all' is not of the form 'numbers'; leave the parameter out for all agents"
         )
-    rows = selected(call, api, "active-response:command", () if "all" in given else given, failures)
+    rows = select_rows(call, api, "active-response:command", () if "all" in given else given, failures)
     order = OrderResponse(name, words, call.body.get("alert", {"data": {}}))
-    done = await _send(call, api, order, rows, failures)
+    done = await _send_command(call, api, order, rows, failures)
     return envelope.list_result(done, failures if given and "all" not in given else Failures(), SENT)
 
 
@@ -145,8 +149,10 @@ async def restart_one(call: Call, api: Api) -> Answer:
     """Restart one agent."""
     identity, failures = call["agent_id"], Failures()
     call.rights.require("agent:restart", facts_of(api, identity))
-    rows = selected(call, api, "agent:restart", [identity], failures)
-    return envelope.list_result(await _send(call, api, RestartAgents(), rows, failures), failures, SENT)
+    rows = select_rows(call, api, "agent:restart", [identity], failures)
+    return envelope.list_result(
+        await _send_command(call, api, RestartAgents(), rows, failures), failures, SENT
+    )
 
 
 async def restart_group(call: Call, api: Api) -> Answer:
@@ -155,24 +161,26 @@ async def restart_group(call: Call, api: Api) -> Answer:
     call.rights.require("group:read", {"group:id": (group,)})
     if not api.groups.group_exists(group):
         raise failure(1710, f"there is no group '{group}'")
-    members = [row.agent.id for row in visible(call, all_rows(api)[1:]) if group in row.agent.groups]
-    rows = selected(call, api, "agent:restart", members, failures) if members else []
-    return envelope.list_result(await _send(call, api, RestartAgents(), rows, Failures()), failures, SENT)
+    members = [row.agent.id for row in visible_rows(call, all_rows(api)[1:]) if group in row.agent.groups]
+    rows = select_rows(call, api, "agent:restart", members, failures) if members else []
+    return envelope.list_result(
+        await _send_command(call, api, RestartAgents(), rows, Failures()), failures, SENT
+    )
 
 
 async def restart_node(call: Call, api: Api) -> Answer:
     """Restart the active agents that report to a node."""
     node, failures = call["node_id"], Failures()
     call.rights.require("cluster:read", {"node:id": (node,)})
-    if node not in {each.name for each in api.cluster.nodes()}:
+    if node not in {live_node.name for live_node in api.cluster.nodes()}:
         failures.add(node, 1730)
         return envelope.list_result([], failures, SENT)
-    rows = selected(call, api, "agent:restart", (), Failures())
+    rows = select_rows(call, api, "agent:restart", (), Failures())
     own = [row for row in rows if row.status.node == node and not row.is_manager]
-    return envelope.list_result(await _send(call, api, RestartAgents(), own, Failures()), None, SENT)
+    return envelope.list_result(await _send_command(call, api, RestartAgents(), own, Failures()), None, SENT)
 
 
-async def uninstall(call: Call, api: Api) -> Answer:
+async def check_uninstall_permission(call: Call, api: Api) -> Answer:
     """Report whether the caller may let agents be uninstalled."""
     call.rights.require("agent:uninstall")
     return envelope.message_result("Uninstalling is permitted")
@@ -196,17 +204,19 @@ async def live_config(call: Call, api: Api) -> Answer:
         raise failure(1740)
     if component not in _MODULES:
         raise failure(1117, f"an agent has no {component}")
-    answer = await _asked(api, call, row.agent.id, _MODULES[component], f"getconfig {configuration}")
-    reported = _object_of(answer)
+    answer = await _call_agent_expect_ok(
+        api, call, row.agent.id, _MODULES[component], f"getconfig {configuration}"
+    )
+    reported = _parse_json_object(answer)
     if call.rights.allows_all("group:update_config", "group:id"):
         return envelope.data_result(reported)
     try:
-        return envelope.data_result(await api.thread_pool(lambda: shown_json(reported)))
+        return envelope.data_result(await api.thread_pool(lambda: redact_json(reported)))
     except RecursionError as error:
         raise failure(1118, "the agent's answer is nested too deeply") from error
 
 
-async def _answer(api: Api, call: Call, identity: str, target: str, request: str) -> str:
+async def _call_agent(api: Api, call: Call, identity: str, target: str, request: str) -> str:
     """The agent's answer unchanged; error 1117 without an answer."""
     try:
         return (await api.cluster.do(AskAgent(identity, target, request), call.who)).answer
@@ -214,23 +224,23 @@ async def _answer(api: Api, call: Call, identity: str, target: str, request: str
         raise failure(1117, f"the agent did not answer: {error}") from error
 
 
-async def _asked(api: Api, call: Call, identity: str, target: str, request: str) -> str:
+async def _call_agent_expect_ok(api: Api, call: Call, identity: str, target: str, request: str) -> str:
     """The agent's answer after its `ok`; errors 1117, 1118."""
-    answer = await _answer(api, call, identity, target, request)
+    answer = await _call_agent(api, call, identity, target, request)
     word, _, rest = answer.partition(" ")
     if word != "ok":
         raise failure(1118, f"the agent answered: {answer[:200]}")
     return rest
 
 
-def _object_of(text: str) -> Any:
+def _parse_json_object(text: str) -> Any:
     try:
-        found = json.loads(text)
+        parsed = json.loads(text)
     except (ValueError, RecursionError) as error:
         raise failure(1118, "the agent's answer is not JSON") from error
-    if not isinstance(found, dict):
+    if not isinstance(parsed, dict):
         raise failure(1118, "the agent's answer is not an object")
-    return found
+    return parsed
 
 
 async def component_stats(call: Call, api: Api) -> Answer:
@@ -238,34 +248,36 @@ async def component_stats(call: Call, api: Api) -> Answer:
     identity, component, failures = call["agent_id"], call["component"], Failures()
     call.rights.require("agent:read", facts_of(api, identity))
     texts = result_texts("statistics", "were returned")
-    rows = selected(call, api, "agent:read", [identity], failures)
+    rows = select_rows(call, api, "agent:read", [identity], failures)
     if not rows:
         return envelope.list_result([], failures, texts)
     if identity == MANAGER_ID and component == "logcollector":
         return envelope.list_result([await _own_collector_statistics(api)], None, texts)
-    found = version_of(rows[0].status.version or "")
+    agent_version = parse_version(rows[0].status.version or "")
     if identity == MANAGER_ID:
         failures.add(identity, 1310)
     elif rows[0].state != "active":
         failures.add(identity, 1707)
-    elif found is None:
+    elif agent_version is None:
         failures.add(identity, 1015)
-    elif found < FIRST_WITH_STATISTICS:
+    elif agent_version < FIRST_WITH_STATISTICS:
         failures.add(identity, 1735)
     else:
         try:
-            return envelope.list_result([await _statistics(api, call, identity, component)], None, texts)
+            return envelope.list_result(
+                [await _fetch_statistics(api, call, identity, component)], None, texts
+            )
         except ApiError as error:
             failures.add(identity, error.code, error.detail)
     return envelope.list_result([], failures, texts)
 
 
-async def _statistics(api: Api, call: Call, identity: str, component: str) -> Answer:
+async def _fetch_statistics(api: Api, call: Call, identity: str, component: str) -> Answer:
     if component == "agent":
-        return agent_item(await _answer(api, call, identity, component, FIRST))
+        return agent_item(await _call_agent(api, call, identity, component, FIRST))
     pages = CollectorPages()
     while pages.question is not None:
-        pages.receive(await _answer(api, call, identity, component, pages.question))
+        pages.receive(await _call_agent(api, call, identity, component, pages.question))
     return pages.item
 
 
@@ -282,7 +294,7 @@ async def _own_collector_statistics(api: Api) -> Answer:
 async def daemon_stats(call: Call, api: Api) -> Answer:
     """The numbers of messages that the agent's node has received on its present connection. Codes 1701, 1703, 1707."""
     identity, failures, items = call["agent_id"], Failures(), []
-    for row in selected(call, api, "agent:read", [identity], failures):
+    for row in select_rows(call, api, "agent:read", [identity], failures):
         if row.is_manager or row.state != "active":
             failures.add(identity, 1703 if row.is_manager else 1707)
             continue
@@ -294,8 +306,10 @@ async def daemon_stats(call: Call, api: Api) -> Answer:
         for name in dict.fromkeys(call["daemons_list"]):
             agent = {
                 "id": int(identity),
-                "uptime": moment(traffic.since),
+                "uptime": format_timestamp(traffic.since),
                 "metrics": agent_metrics(traffic)[name],
             }
-            items.append({"name": name, "timestamp": moment(call.at.timestamp()), "agents": [agent]})
+            items.append(
+                {"name": name, "timestamp": format_timestamp(call.at.timestamp()), "agents": [agent]}
+            )
     return envelope.list_result(items, failures, result_texts("statistics", "were returned"))

@@ -6,25 +6,28 @@ from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from typing import Any
 
-from garrison.api.agents.items import NOT_SYNCED, SHAPE, STATES, SYNCED, AgentRow, getter
+from garrison.api.agents.items import NOT_SYNCED, SHAPE, STATES, SYNCED, AgentRow, field_getter
 from garrison.api.http import formats
-from garrison.api.http.listing import picked, where
+from garrison.api.http.listing import filter_by_field, filter_items
 from garrison.api.http.parameters import Parameter, Values
 from garrison.core.times import parse_duration
-from garrison.query.checks import version_of
+from garrison.query.checks import parse_version
 from garrison.query.networks import is_in_network, is_network
 
 
-def _filter(name: str, form: formats.ValueFormat) -> Parameter:
+def _filter_parameter(name: str, form: formats.ValueFormat) -> Parameter:
     return Parameter(name=name, form=form, about=f"only agents with this {name}")
 
 
 FILTERS = (
-    *(_filter(name, formats.ALPHANUMERIC) for name in ("os.platform", "os.version", "manager", "version")),
-    _filter("os.name", formats.SYMBOLS),  # for example Debian GNU/Linux
-    _filter("group", formats.GROUP),
-    _filter("node_name", formats.NAMES),
-    *(_filter(name, formats.ALPHANUMERIC) for name in ("name", "ip", "registerIP")),
+    *(
+        _filter_parameter(name, formats.ALPHANUMERIC)
+        for name in ("os.platform", "os.version", "manager", "version")
+    ),
+    _filter_parameter("os.name", formats.SYMBOLS),  # for example Debian GNU/Linux
+    _filter_parameter("group", formats.GROUP),
+    _filter_parameter("node_name", formats.NAMES),
+    *(_filter_parameter(name, formats.ALPHANUMERIC) for name in ("name", "ip", "registerIP")),
 )
 """The filters of every list of agents; they match exactly."""
 
@@ -40,38 +43,40 @@ CONFIG_STATUS = Parameter(name="group_config_status", choices=(SYNCED, NOT_SYNCE
 
 def filtered_rows(rows: Sequence[AgentRow], values: Values, at: datetime) -> Sequence[AgentRow]:
     """The rows that pass the filters among `values`."""
-    for name, test in _tests(values):
-        rows = where(rows, name, test, SHAPE)
-    is_old = _is_old(values, at)
-    return rows if is_old is None else picked(rows, map(is_old, rows))
+    for name, test in _field_tests(values):
+        rows = filter_by_field(rows, name, test, SHAPE)
+    is_old = _make_older_than_test(values, at)
+    return rows if is_old is None else filter_items(rows, map(is_old, rows))
 
 
 def row_filter(values: Values, at: datetime) -> Callable[[AgentRow], bool] | None:
     """The same test for one agent; None without filters."""
-    tests: list[Callable[[AgentRow], bool]] = [_of_row(name, test) for name, test in _tests(values)]
-    if (is_old := _is_old(values, at)) is not None:
+    tests: list[Callable[[AgentRow], bool]] = [
+        _make_row_test(name, test) for name, test in _field_tests(values)
+    ]
+    if (is_old := _make_older_than_test(values, at)) is not None:
         tests.append(is_old)
     return (lambda row: all(test(row) for test in tests)) if tests else None
 
 
-def _of_row(name: str, test: Callable[[Any], bool]) -> Callable[[AgentRow], bool]:
-    get = getter(name)
+def _make_row_test(name: str, test: Callable[[Any], bool]) -> Callable[[AgentRow], bool]:
+    get = field_getter(name)
     return lambda row: test(get(row))
 
 
-def _tests(values: Values) -> Iterator[tuple[str, Callable[[Any], bool]]]:
+def _field_tests(values: Values) -> Iterator[tuple[str, Callable[[Any], bool]]]:
     """Each filtered field with its test."""
     states = values.get("status") or ()
     if states and "all" not in states:
         yield "status", states.__contains__
     if wanted := values.get("group_config_status"):
         yield "group_config_status", wanted.__eq__
-    for each in FILTERS:
-        if (text := values.get(each.name)) is not None:
-            yield each.name, _equals(each.name, text)
+    for parameter in FILTERS:
+        if (text := values.get(parameter.name)) is not None:
+            yield parameter.name, _make_equality_test(parameter.name, text)
 
 
-def _is_old(values: Values, at: datetime) -> Callable[[AgentRow], bool] | None:
+def _make_older_than_test(values: Values, at: datetime) -> Callable[[AgentRow], bool] | None:
     older = values.get("older_than")
     if not older or not (seconds := parse_duration(older)):
         return None
@@ -87,11 +92,11 @@ def _last_seen(row: AgentRow) -> float:
     return row.status.last_keepalive
 
 
-def _equals(name: str, text: str) -> Callable[[Any], bool]:
+def _make_equality_test(name: str, text: str) -> Callable[[Any], bool]:
     if name == "group":
         return lambda found: text in (found or ())
-    if name == "version" and (wanted := version_of(text)) is not None:
-        return lambda found: version_of(found or "") == wanted
+    if name == "version" and (wanted := parse_version(text)) is not None:
+        return lambda found: parse_version(found or "") == wanted
     if name in ("ip", "registerIP") and ":" in text and "/" not in text and is_network(text):
         return lambda found: is_in_network(found, text)
     return lambda found: bool(found == text)

@@ -27,7 +27,7 @@ def group_item(api: Api, name: str, count: int, algorithm: str) -> Answer:
         contents = api.groups.contents_of(name)
     except Refused:
         contents = {}
-    return envelope.without_nulls(
+    return envelope.remove_nulls(
         {
             "name": name,
             "count": count,

@@ -26,13 +26,13 @@ from garrison.api.agents.items import (
     NEVER,
     AgentRow,
     date_test,
-    getter,
+    field_getter,
     is_of_date,
-    own_texts,
-    shown_texts,
-    whole,
+    own_search_text,
+    shared_search_text,
+    whole_seconds,
 )
-from garrison.api.http.listing import ItemTable, ValueCache, order_of
+from garrison.api.http.listing import ItemTable, ValueCache, sort_indexes
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 
@@ -42,11 +42,11 @@ _AGENT_FIELDS: Mapping[str, Callable[[Agent], Any]] = {
     "id": attrgetter("id"),
     "name": attrgetter("name"),
     "registerIP": attrgetter("ip"),
-    "dateAdd": lambda agent: whole(agent.added_at),
+    "dateAdd": lambda agent: whole_seconds(agent.added_at),
 }
 _TIME_FIELDS: Mapping[str, Callable[[AgentStatus], Any]] = {
-    "lastKeepAlive": lambda status: whole(status.last_keepalive),
-    "disconnection_time": lambda status: whole(status.disconnected_at),
+    "lastKeepAlive": lambda status: whole_seconds(status.last_keepalive),
+    "disconnection_time": lambda status: whole_seconds(status.disconnected_at),
 }
 OWN_FIELDS = frozenset({*_AGENT_FIELDS, *_TIME_FIELDS, "ip", "os.uname"})
 """Fields that differ from agent to agent."""
@@ -105,21 +105,21 @@ class AgentIndex:
         return len(self.known) > len(self.agents) + MAX_UNUSED_TRAITS
 
 
-def _order(agent: Agent) -> tuple[int, str]:
+def _sort_key(agent: Agent) -> tuple[int, str]:
     return int(agent.id), agent.id
 
 
-def _place(agents: Sequence[Agent], identity: str) -> int:
-    return bisect_left(agents, (int(identity), identity), key=_order)
+def _find_position(agents: Sequence[Agent], identity: str) -> int:
+    return bisect_left(agents, (int(identity), identity), key=_sort_key)
 
 
 def agent_index_of(manager: AgentRow, agents: Iterable[Agent], status_of: StatusLookup) -> AgentIndex:
     """Build the index of the live agents among `agents`, in any order."""
-    live = [manager.agent, *sorted((agent for agent in agents if not agent.removed), key=_order)]
+    live = [manager.agent, *sorted((agent for agent in agents if not agent.removed), key=_sort_key)]
     known: dict[Any, AgentTraits] = {}
     statuses = [manager.status, *(status_of(agent.id) or NEVER for agent in live[1:])]
     traits = [_shared_traits(known, agent, status) for agent, status in zip(live, statuses, strict=True)]
-    texts = [own_texts(agent, status) for agent, status in zip(live, statuses, strict=True)]
+    texts = [own_search_text(agent, status) for agent, status in zip(live, statuses, strict=True)]
     return AgentIndex(live, traits, texts, manager.status, known)
 
 
@@ -129,7 +129,7 @@ def updated_index(
     """The index after the status or registration of these agents changed."""
     agents, traits, texts, is_same = list(index.agents), list(index.traits), list(index.texts), True
     for identity in ids:
-        place, agent = _place(agents, identity), agent_of(identity)
+        place, agent = _find_position(agents, identity), agent_of(identity)
         stands = place < len(agents) and agents[place].id == identity
         if agent is None:
             if stands:
@@ -141,16 +141,16 @@ def updated_index(
         where = slice(place, place + stands)
         agents[where] = [agent]
         traits[where] = [_shared_traits(index.known, agent, status)]
-        texts[where] = [own_texts(agent, status)]
+        texts[where] = [own_search_text(agent, status)]
     return AgentIndex(agents, traits, texts, index.manager, index.known, index.orders if is_same else {})
 
 
 def _shared_traits(known: dict[Any, AgentTraits], agent: Agent, status: AgentStatus) -> AgentTraits:
     key = (agent.groups, _SHARED_VALUES(status))
-    found = known.get(key)
-    if found is None:
-        found = known[key] = AgentTraits(agent, status)
-    return found
+    traits = known.get(key)
+    if traits is None:
+        traits = known[key] = AgentTraits(agent, status)
+    return traits
 
 
 class IndexRows(ItemTable[AgentRow]):
@@ -190,7 +190,7 @@ class IndexRows(ItemTable[AgentRow]):
 
     def __iter__(self) -> Iterator[AgentRow]:
         hosts = ValueCache(lambda node: self._host_of(node) if node else "")
-        for agent in self._column(self._agent_index.agents):
+        for agent in self._select_column(self._agent_index.agents):
             status = self._status(agent)
             yield AgentRow(agent, status, hosts[status.node])
 
@@ -202,28 +202,32 @@ class IndexRows(ItemTable[AgentRow]):
     def _status(self, agent: Agent) -> AgentStatus:
         return self._agent_index.manager if agent.id == MANAGER_ID else self._status_of(agent.id) or NEVER
 
-    def _column(self, column: Sequence[Any]) -> Iterable[Any]:
+    def _select_column(self, column: Sequence[Any]) -> Iterable[Any]:
         places = self._places
         if isinstance(places, range) and places.step == 1:
             return column[places.start : places.stop]
         return map(column.__getitem__, places)
 
-    def _sample(self, shared: AgentTraits) -> AgentRow:
+    def _sample_row(self, shared: AgentTraits) -> AgentRow:
         node = shared.status.node
         return AgentRow(shared.agent, shared.status, self._host_of(node) if node else "")
 
-    def _by_traits(self, compute: Callable[[AgentRow], Any]) -> Iterator[Any]:
+    def _compute_by_traits(self, compute: Callable[[AgentRow], Any]) -> Iterator[Any]:
         """Compute a value from the traits of each agent, once for all agents that share them."""
-        computed = ValueCache(lambda shared: compute(self._sample(shared)))
-        return map(computed.__getitem__, self._column(self._agent_index.traits))
+        computed = ValueCache(lambda shared: compute(self._sample_row(shared)))
+        return map(computed.__getitem__, self._select_column(self._agent_index.traits))
 
     def values(self, name: str) -> Iterator[Any]:
-        """The field of each agent, ready to be compared: see `items.getter`."""
+        """The field of each agent, ready to be compared: see `items.field_getter`."""
         if (of_agent := _AGENT_FIELDS.get(name)) is not None:
-            return map(of_agent, self._column(self._agent_index.agents))
+            return map(of_agent, self._select_column(self._agent_index.agents))
         if (of_time := _TIME_FIELDS.get(name)) is not None:
-            return map(of_time, map(self._status, self._column(self._agent_index.agents)))
-        return self._by_traits(getter(name)) if name in SHARED_FIELDS else map(getter(name), self)
+            return map(of_time, map(self._status, self._select_column(self._agent_index.agents)))
+        return (
+            self._compute_by_traits(field_getter(name))
+            if name in SHARED_FIELDS
+            else map(field_getter(name), self)
+        )
 
     def pick(self, chosen: Iterable[object]) -> IndexRows:
         """The rows for which `chosen` is true."""
@@ -232,38 +236,38 @@ class IndexRows(ItemTable[AgentRow]):
     def where(self, name: str, test: Callable[[Any], bool]) -> IndexRows:
         """The rows whose field passes the test."""
         if name in SHARED_FIELDS:
-            get = getter(name)
-            return self.pick(self._by_traits(lambda row: test(get(row))))
+            get = field_getter(name)
+            return self.pick(self._compute_by_traits(lambda row: test(get(row))))
         return self.pick(map(test, self.values(name)))
 
     def holding(self, wanted: str) -> Iterable[bool]:
         """For each row, whether some field contains the text, which is in lower case."""
-        own = map(contains, self._column(self._agent_index.texts), repeat(wanted))
-        found = map(or_, own, self._by_traits(lambda row: wanted in shown_texts(row)))
+        own = map(contains, self._select_column(self._agent_index.texts), repeat(wanted))
+        matches = map(or_, own, self._compute_by_traits(lambda row: wanted in shared_search_text(row)))
         if not is_of_date(wanted):
-            return found
+            return matches
         is_dated = date_test(wanted)
         for name in DATES:
             seconds = [int(at or 0) for at in self.values(name)]
-            found = map(or_, found, map(set(filter(is_dated, set(seconds))).__contains__, seconds))
-        return found
+            matches = map(or_, matches, map(set(filter(is_dated, set(seconds))).__contains__, seconds))
+        return matches
 
     def by(self, name: str, *, is_down: bool) -> IndexRows:
         """The rows sorted by a field; equal ones keep their order."""
         if name in _AGENT_FIELDS and self._is_by_id:
             order = self._stored_order(name, is_down)
         else:
-            order = list(map(self._places.__getitem__, self._order(name, is_down)))
+            order = list(map(self._places.__getitem__, self._sort_order(name, is_down)))
         return self.at(order, is_by_id=False)
 
-    def _order(self, name: str, is_down: bool) -> list[int]:
-        return order_of(list(self.values(name)), FIELDS[name], is_down=is_down)
+    def _sort_order(self, name: str, is_down: bool) -> list[int]:
+        return sort_indexes(list(self.values(name)), FIELDS[name], is_down=is_down)
 
     def _stored_order(self, name: str, is_down: bool) -> list[int]:
         """Sort by the stored order of all agents, which is computed once."""
         orders, whole = self._agent_index.orders, range(len(self._agent_index.agents))
         if (name, is_down) not in orders:
-            orders[name, is_down] = self.at(whole)._order(name, is_down)
+            orders[name, is_down] = self.at(whole)._sort_order(name, is_down)
         chosen = bytearray(len(whole))
         for place in self._places:
             chosen[place] = 1
@@ -271,13 +275,13 @@ class IndexRows(ItemTable[AgentRow]):
         return list(compress(order, map(chosen.__getitem__, order)))
 
     def tally(self, names: Sequence[str]) -> Counter[tuple[Any, ...]]:
-        """Count the agents by each combination of the fields, with the values of `items.getter`."""
+        """Count the agents by each combination of the fields, with the values of `items.field_getter`."""
         if not SHARED_FIELDS.issuperset(names):
             return Counter(zip(*(self.values(name) for name in names), strict=True))
-        found, gets = Counter[tuple[Any, ...]](), [getter(name) for name in names]
+        counts, gets = Counter[tuple[Any, ...]](), [field_getter(name) for name in names]
         if self._counts is None:
-            self._counts = Counter(self._column(self._agent_index.traits))
+            self._counts = Counter(self._select_column(self._agent_index.traits))
         for shared, count in self._counts.items():
-            row = self._sample(shared)
-            found[tuple(get(row) for get in gets)] += count
-        return found
+            row = self._sample_row(shared)
+            counts[tuple(get(row) for get in gets)] += count
+        return counts

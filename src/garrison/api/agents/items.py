@@ -11,8 +11,8 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from garrison.access.rights import Facts
-from garrison.api.http.envelope import without_nulls
-from garrison.api.http.formats import moment
+from garrison.api.http.envelope import remove_nulls
+from garrison.api.http.formats import format_timestamp
 from garrison.api.http.listing import ListShape, ValueCache
 from garrison.cluster.rpc.agents import ReplaceAfter
 from garrison.core import version
@@ -83,15 +83,15 @@ def manager_row(host_name: str, node: str, uname: str = "", added_at: float = 0.
     return AgentRow(agent, status, host_name)
 
 
-def whole(at: float) -> float | None:
+def whole_seconds(at: float) -> float | None:
     """Seconds since 1970 in the precision of comparisons; None for never."""
     return float(int(at)) if at else None
 
 
 _SECONDS: dict[str, Callable[[AgentRow], float | None]] = {
-    "dateAdd": lambda row: whole(row.agent.added_at),
-    "lastKeepAlive": lambda row: whole(row.status.last_keepalive),
-    "disconnection_time": lambda row: whole(row.status.disconnected_at),
+    "dateAdd": lambda row: whole_seconds(row.agent.added_at),
+    "lastKeepAlive": lambda row: whole_seconds(row.status.last_keepalive),
+    "disconnection_time": lambda row: whole_seconds(row.status.disconnected_at),
 }
 """Dates as seconds since 1970, because comparing 100,000 texts would be slow."""
 
@@ -99,12 +99,12 @@ _SECONDS: dict[str, Callable[[AgentRow], float | None]] = {
 DATES = tuple(_SECONDS)
 
 
-def _date(name: str) -> Callable[[AgentRow], str | None]:
+def _date_getter(name: str) -> Callable[[AgentRow], str | None]:
     seconds = _SECONDS[name]
-    return lambda row: moment(seconds(row) or 0.0)
+    return lambda row: format_timestamp(seconds(row) or 0.0)
 
 
-def _node(row: AgentRow) -> str:
+def _node_name(row: AgentRow) -> str:
     return row.status.node or "unknown"
 
 
@@ -121,12 +121,12 @@ _READ: dict[str, tuple[FieldKind, Callable[[AgentRow], Any]]] = {
     "status_code": (FieldKind.NUMBER, attrgetter("status.status_code")),
     "version": (FieldKind.VERSION, attrgetter("status.version")),
     "manager": (FieldKind.TEXT, lambda row: row.manager or None),
-    "node_name": (FieldKind.TEXT, _node),
+    "node_name": (FieldKind.TEXT, _node_name),
     "group": (FieldKind.MANY, lambda row: list(row.agent.groups) or None),
     "group_config_status": (FieldKind.TEXT, _config_status),
     "configSum": (FieldKind.TEXT, attrgetter("status.config_sum")),
     "mergedSum": (FieldKind.TEXT, attrgetter("status.merged_sum")),
-    **{name: (FieldKind.DATE, _date(name)) for name in _SECONDS},
+    **{name: (FieldKind.DATE, _date_getter(name)) for name in _SECONDS},
     "os.name": (FieldKind.TEXT, attrgetter("status.os_name")),
     "os.version": (FieldKind.VERSION, attrgetter("status.os_version")),
     "os.platform": (FieldKind.TEXT, attrgetter("status.os_platform")),
@@ -140,21 +140,21 @@ _READ: dict[str, tuple[FieldKind, Callable[[AgentRow], Any]]] = {
 FIELDS = {name: kind for name, (kind, _) in _READ.items()}
 
 
-def read(row: AgentRow, name: str) -> Any:
+def read_agent_field(row: AgentRow, name: str) -> Any:
     """One field; None when the agent has none."""
     return _READ[name][1](row)
 
 
-def item(row: AgentRow) -> dict[str, Any]:
+def agent_object(row: AgentRow) -> dict[str, Any]:
     """The agent's JSON object, without unknown values."""
-    found: dict[str, Any] = {}
+    fields: dict[str, Any] = {}
     system: dict[str, Any] = {}
     for name, (_, read_field) in _READ.items():
         if name.startswith("os."):
             system[name[3:]] = read_field(row)
         else:
-            found[name] = read_field(row)
-    return without_nulls({**found, "os": system})
+            fields[name] = read_field(row)
+    return remove_nulls({**fields, "os": system})
 
 
 _DATE_SIGNS = frozenset("0123456789-:t+")
@@ -176,7 +176,7 @@ def date_test(wanted: str) -> Callable[[int], bool]:
     left, is_both, right = wanted.partition("t")
 
     def day(number: int) -> bool:
-        text = (moment(number * _DAY_S + 1) or "")[:10]
+        text = (format_timestamp(number * _DAY_S + 1) or "")[:10]
         return text.endswith(left) if is_both else left in text
 
     def time(seconds: int) -> bool:
@@ -198,21 +198,21 @@ _SEARCHED = ("status", "group_config_status", "node_name", "manager", "version",
              "os.version", "os.platform", "os.codename", "os.arch")  # fmt: skip
 
 
-def shown_texts(row: AgentRow) -> str:
+def shared_search_text(row: AgentRow) -> str:
     """The searchable text that an agent may share with others, in lower case."""
-    found = [text for name in _SEARCHED if (text := read(row, name))]
-    return "\0".join([*found, *row.agent.groups]).lower()
+    texts = [text for name in _SEARCHED if (text := read_agent_field(row, name))]
+    return "\0".join([*texts, *row.agent.groups]).lower()
 
 
-def own_texts(agent: Agent, status: AgentStatus) -> str:
+def own_search_text(agent: Agent, status: AgentStatus) -> str:
     """The searchable text that belongs to one agent alone, in lower case."""
     uname = status.os_uname or status.uname or ""
     return f"{agent.id}\0{agent.name}\0{agent.ip}\0{status.address or ''}\0{uname}".lower()
 
 
-def _holds(row: AgentRow, wanted: str) -> bool:
+def _contains_text(row: AgentRow, wanted: str) -> bool:
     """True when some field contains the text."""
-    if wanted in own_texts(row.agent, row.status) or wanted in shown_texts(row):
+    if wanted in own_search_text(row.agent, row.status) or wanted in shared_search_text(row):
         return True
     return is_of_date(wanted) and any(
         map(date_test(wanted), (int(get(row) or 0) for get in _SECONDS.values()))
@@ -222,20 +222,20 @@ def _holds(row: AgentRow, wanted: str) -> bool:
 _GETTERS: dict[str, Callable[[AgentRow], Any]] = {**_SECONDS, "group": lambda row: row.agent.groups or None}
 
 
-def getter(name: str) -> Callable[[AgentRow], Any]:
+def field_getter(name: str) -> Callable[[AgentRow], Any]:
     """A function that reads a field for comparisons: dates as seconds since 1970, groups as a tuple."""
     return _GETTERS.get(name) or _READ[name][1]
 
 
 SHAPE: ListShape[AgentRow] = ListShape(
     fields=FIELDS,
-    read=read,
-    build=item,
+    read=read_agent_field,
+    build=agent_object,
     ident="id",
     order="+id",
     is_database=True,
-    holds=_holds,
-    getter=getter,
+    holds=_contains_text,
+    getter=field_getter,
 )
 
 
@@ -245,17 +245,17 @@ def counts(states: Mapping[str, int]) -> dict[str, int]:
     return {**{name: states.get(name, 0) for name in names}, "total": sum(states.values())}
 
 
-def grouped(
+def count_by_fields(
     tally: Mapping[tuple[Any, ...], int], fields: Iterable[str], *, missing: str | None = "N/A"
 ) -> list[dict[str, Any]]:
     """Number of agents by combination of fields, the most frequent first. `missing` None leaves incomplete ones out."""
     names, texts = tuple(fields), Counter[tuple[str, ...]]()
     for values, count in tally.items():
         if missing is not None or None not in values:
-            texts[tuple(_text(value, name, missing) for name, value in zip(names, values, strict=True))] += (
-                count
-            )
-    found = []
+            texts[
+                tuple(_format_field(value, name, missing) for name, value in zip(names, values, strict=True))
+            ] += count
+    combinations = []
     for key, count in sorted(texts.items(), key=lambda pair: (-pair[1], pair[0])):
         one: dict[str, Any] = {}
         for name, value in zip(names, key, strict=True):
@@ -264,27 +264,27 @@ def grouped(
                 one.setdefault(head, {})[tail] = value
             else:
                 one[name] = value
-        found.append({**one, "count": count})
-    return found
+        combinations.append({**one, "count": count})
+    return combinations
 
 
-def _text(value: Any, name: str, missing: str | None) -> str:
+def _format_field(value: Any, name: str, missing: str | None) -> str:
     if value is None:
         return missing or ""
     if name in _SECONDS:
-        return moment(value) or ""
+        return format_timestamp(value) or ""
     return ",".join(value) if isinstance(value, tuple) else str(value)
 
 
-def members_of(tally: Mapping[tuple[Any, ...], int]) -> dict[str, int]:
+def count_group_members(tally: Mapping[tuple[Any, ...], int]) -> dict[str, int]:
     """Number of agents by group, computed from the counts of their lists of groups."""
-    found = Counter[str]()
+    member_counts = Counter[str]()
     for (groups,), count in tally.items():
-        found.update(dict.fromkeys(groups or (), count))
-    return dict(sorted(found.items()))
+        member_counts.update(dict.fromkeys(groups or (), count))
+    return dict(sorted(member_counts.items()))
 
 
-def force_of(body: Mapping[str, Any]) -> ReplaceAfter | None:
+def parse_force_option(body: Mapping[str, Any]) -> ReplaceAfter | None:
     """The option `force` in the format of the registry's command; None when it is off."""
     force = body.get("force", {})
     disconnected = force.get("disconnected_time", {})

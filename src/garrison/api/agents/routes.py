@@ -9,7 +9,7 @@ from garrison.api.agents import command_views as orders
 from garrison.api.agents import filters, group_views, items, views
 from garrison.api.agents.group_items import HASHES
 from garrison.api.http import formats
-from garrison.api.http.parameters import BodyMember, Parameter, Q, flag, listing
+from garrison.api.http.parameters import BodyMember, Parameter, Q, flag_parameter, list_parameters
 from garrison.api.http.routes import RESULT, TEXT, XML, Body, Route, route
 from garrison.api.nodes.statistics import AGENT_DAEMONS
 
@@ -21,9 +21,9 @@ AGENTS = Parameter(
 )
 AGENTS_OR_ALL = Parameter(name="agents_list", form=formats.AGENT_ID_OR_ALL, is_list=True, required=True)
 STATES_OR_ALL = Parameter(name="status", choices=("all", *items.STATES), is_list=True, required=True)
-ALONE = flag("force_single_group", about="remove it from all other groups")
+ALONE = flag_parameter("force_single_group", about="remove it from all other groups")
 HASH = Parameter(name="hash", choices=tuple(HASHES), default="md5")
-RAW = flag("raw", about="the file's bytes")
+RAW = flag_parameter("raw", about="the file's bytes")
 COMPONENT = Parameter(name="component", choices=tuple(orders.COMPONENTS), required=True)
 CONFIGURATION = Parameter(name="configuration", choices=orders.CONFIGURATIONS, required=True)
 BOTH = "agent:modify_group group:modify_assignments"
@@ -57,32 +57,40 @@ def agent_routes() -> list[Route]:
 
 def _read_routes() -> list[Route]:
     read, one = "agent:read", [AGENT]
-    lists = listing()
+    lists = list_parameters()
     filtered = [AGENTS, filters.STATUS, filters.OLDER_THAN, *filters.FILTERS, filters.CONFIG_STATUS]
     fields = Parameter(name="fields", form=formats.FIELD, is_list=True, default=())
     return [
         route("GET /agents", read, "list agents", views.list_agents, query=[*filtered, *lists]),
         route(
-            "GET /agents/no_group", read, "agents without a group", views.no_group, query=listing("distinct")
+            "GET /agents/no_group",
+            read,
+            "agents without a group",
+            views.list_agents_without_group,
+            query=list_parameters("distinct"),
         ),
         route(
             "GET /agents/outdated",
             read,
             "agents of another version",
-            views.outdated,
-            query=listing("distinct"),
+            views.list_outdated_agents,
+            query=list_parameters("distinct"),
         ),
         route(
             "GET /agents/stats/distinct",
             read,
             "count agents by fields",
             views.distinct,
-            query=[fields, *listing("select distinct")],
+            query=[fields, *list_parameters("select distinct")],
         ),
-        route("GET /agents/summary", read, "counts", views.summary, query=[AGENTS]),
+        route("GET /agents/summary", read, "counts", views.get_summary, query=[AGENTS]),
         route("GET /agents/summary/status", read, "counts by state", views.summary_status),
         route(
-            "GET /agents/summary/os", read, "platforms", views.summary_os, query=listing("select distinct")
+            "GET /agents/summary/os",
+            read,
+            "platforms",
+            views.summary_os,
+            query=list_parameters("select distinct"),
         ),
         route(
             "GET /agents/{agent_id}/key",
@@ -99,7 +107,7 @@ def _read_routes() -> list[Route]:
             path=one,
             is_deprecated=True,
         ),
-        route("GET /overview/agents", "agent:read group:read", "summary of all agents", views.overview),
+        route("GET /overview/agents", "agent:read group:read", "summary of all agents", views.get_overview),
     ]
 
 
@@ -117,16 +125,30 @@ def _change_routes() -> list[Route]:
         AGENTS_OR_ALL,
         STATES_OR_ALL,
         older,
-        flag("purge", about="delete the key line at once"),
+        flag_parameter("purge", about="delete the key line at once"),
         Q,
         *filters.FILTERS,
     ]
     inserted = Body(members=particulars, is_open=True)
     return [
-        route("POST /agents", create, "add an agent", changes.add, body=Body(members=(NAME, IP, FORCE))),
-        route("POST /agents/insert", create, "add an agent with particulars", changes.insert, body=inserted),
-        route("POST /agents/insert/quick", create, "add an agent by name", changes.add_quick, query=[quick]),
-        route("DELETE /agents", "agent:delete", "delete agents", changes.delete, query=gone),
+        route(
+            "POST /agents", create, "add an agent", changes.add_agent, body=Body(members=(NAME, IP, FORCE))
+        ),
+        route(
+            "POST /agents/insert",
+            create,
+            "add an agent with particulars",
+            changes.insert_agent,
+            body=inserted,
+        ),
+        route(
+            "POST /agents/insert/quick",
+            create,
+            "add an agent by name",
+            changes.add_agent_quick,
+            query=[quick],
+        ),
+        route("DELETE /agents", "agent:delete", "delete agents", changes.delete_agents, query=gone),
     ]
 
 
@@ -143,7 +165,11 @@ def _membership_routes() -> list[Route]:
             query=[ALONE],
         ),
         route(
-            "PUT /agents/group", BOTH, "add agents to a group", changes.assign, query=[GROUP, AGENTS, ALONE]
+            "PUT /agents/group",
+            BOTH,
+            "add agents to a group",
+            changes.assign_many,
+            query=[GROUP, AGENTS, ALONE],
         ),
         route(
             f"DELETE {one}/{{group_id}}",
@@ -164,7 +190,7 @@ def _membership_routes() -> list[Route]:
             "DELETE /agents/group",
             BOTH,
             "remove agents from a group",
-            changes.unassign,
+            changes.unassign_many,
             query=[AGENTS_OR_ALL, GROUP],
         ),
     ]
@@ -203,11 +229,16 @@ def _command_routes() -> list[Route]:
             "PUT /active-response",
             "active-response:command",
             "run a command on agents",
-            orders.respond,
+            orders.run_active_response,
             query=[replace(AGENTS_OR_ALL, required=False, default=(), documented=formats.AGENT_ID)],
             body=Body(members=RESPONSE),
         ),
-        route("GET /agents/uninstall", "agent:uninstall", "permission to uninstall agents", orders.uninstall),
+        route(
+            "GET /agents/uninstall",
+            "agent:uninstall",
+            "permission to uninstall agents",
+            orders.check_uninstall_permission,
+        ),
         route(
             "GET /agents/{agent_id}/config/{component}/{configuration}",
             "agent:read",
@@ -243,19 +274,25 @@ def group_routes() -> list[Route]:
     kinds = Parameter(
         name="type", choices=("conf", "rootkit_files", "rootkit_trojans", "rcl"), is_list=True, default=()
     )
-    place = [each for each in listing() if each.name in ("offset", "limit")]
+    place = [parameter for parameter in list_parameters() if parameter.name in ("offset", "limit")]
     conf = "/groups/{group_id}/configuration"
     return [
-        route("GET /groups", read, "list groups", group_views.list_groups, query=[some, HASH, *listing()]),
-        route("POST /groups", "group:create", "add a group", group_views.add, body=new),
-        route("DELETE /groups", "group:delete", "delete groups", group_views.delete, query=[gone]),
+        route(
+            "GET /groups",
+            read,
+            "list groups",
+            group_views.list_groups,
+            query=[some, HASH, *list_parameters()],
+        ),
+        route("POST /groups", "group:create", "add a group", group_views.add_group, body=new),
+        route("DELETE /groups", "group:delete", "delete groups", group_views.delete_groups, query=[gone]),
         route(
             "GET /groups/{group_id}/agents",
             "agent:read group:read",
             "its agents",
-            group_views.agents_of,
+            group_views.list_group_agents,
             path=one,
-            query=[filters.STATUS, *listing()],
+            query=[filters.STATUS, *list_parameters()],
         ),
         route(f"GET {conf}", read, "its agent.conf", group_views.configuration, path=one, query=place),
         route(
@@ -271,15 +308,15 @@ def group_routes() -> list[Route]:
             "GET /groups/{group_id}/files",
             read,
             "its files",
-            group_views.files,
+            group_views.list_files,
             path=one,
-            query=[HASH, *listing()],
+            query=[HASH, *list_parameters()],
         ),
         route(
             "GET /groups/{group_id}/files/{file_name}",
             read,
             "one of its files",
-            group_views.file,
+            group_views.get_file,
             path=[GROUP, name],
             query=[kinds, RAW],
             content_types=(RESULT, TEXT),

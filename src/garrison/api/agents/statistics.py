@@ -36,24 +36,24 @@ _FIELDS: dict[str, type] = {
 _SPANS = ("global", "interval")
 
 
-def _decoded(text: str) -> Mapping[str, Any]:
+def _decode_response(text: str) -> Mapping[str, Any]:
     try:
-        found = json.loads(text)
+        response = json.loads(text)
     except (ValueError, RecursionError) as error:
         raise failure(1117, f"the agent answered: {text[:200]}") from error
-    if not isinstance(found, dict) or not isinstance(found.get("data"), dict):
+    if not isinstance(response, dict) or not isinstance(response.get("data"), dict):
         raise failure(1118, "the agent's answer has no statistics")
-    if found.get("error"):
-        raise failure(1117, f"the agent answered: {str(found.get('message', 'no reason'))[:200]}")
-    return found
+    if response.get("error"):
+        raise failure(1117, f"the agent answered: {str(response.get('message', 'no reason'))[:200]}")
+    return response
 
 
 def agent_item(text: str) -> Item:
     """The state of the agent's client. Errors 1117, 1118."""
-    data = _decoded(text)["data"]
+    data = _decode_response(text)["data"]
     if any(type(data.get(name)) is not kind for name, kind in _FIELDS.items()):
         raise failure(1118, f"the agent's answer lacks one of {', '.join(_FIELDS)}")
-    return {name: _moment(data[name]) if name.startswith("last_") else data[name] for name in _FIELDS}
+    return {name: _to_iso_time(data[name]) if name.startswith("last_") else data[name] for name in _FIELDS}
 
 
 class CollectorPages:
@@ -67,14 +67,14 @@ class CollectorPages:
 
     def receive(self, text: str) -> None:
         """Add the page in the agent's answer. Errors 1117, 1118."""
-        answer = _decoded(text)
+        answer = _decode_response(text)
         self._pages += 1
         if self.question == FIRST:
             self.item = {}
         for name in _SPANS:
             if name not in answer["data"]:
                 continue  # a page may end before the second span begins
-            page = _span(answer["data"][name])
+            page = _parse_interval(answer["data"][name])
             if name in self.item:
                 self.item[name]["files"] += page["files"]
                 self.item[name]["end"] = page["end"]
@@ -88,17 +88,17 @@ class CollectorPages:
             self.question = FIRST if answer.get("json_updated") is True else NEXT
 
 
-def _span(given: Any) -> Item:
+def _parse_interval(given: Any) -> Item:
     if not isinstance(given, dict) or not isinstance(given.get("files"), list):
         raise failure(1118, "the agent's answer has no list of files")
     return {
-        "start": _moment(given.get("start")),
-        "end": _moment(given.get("end")),
-        "files": [_file(each) for each in given["files"]],
+        "start": _to_iso_time(given.get("start")),
+        "end": _to_iso_time(given.get("end")),
+        "files": [_parse_file_entry(file_entry) for file_entry in given["files"]],
     }
 
 
-def _file(given: Any) -> Item:
+def _parse_file_entry(given: Any) -> Item:
     try:
         return {
             "location": str(given["location"]),
@@ -110,7 +110,7 @@ def _file(given: Any) -> Item:
         raise failure(1118, "the agent's answer has a file without its numbers") from error
 
 
-def _moment(given: Any) -> str:
+def _to_iso_time(given: Any) -> str:
     """Convert `2026-03-01 08:15:30` to `2026-03-01T08:15:30Z`; empty when the agent reports no time."""
-    found = _TIME.fullmatch(given) if isinstance(given, str) else None
-    return f"{found.group(1)}T{found.group(2)}Z" if found else ""
+    match = _TIME.fullmatch(given) if isinstance(given, str) else None
+    return f"{match.group(1)}T{match.group(2)}Z" if match else ""

@@ -10,11 +10,11 @@ from dataclasses import replace
 from garrison.api.agents import filters
 from garrison.api.agents.items import SHAPE
 from garrison.api.agents.routes import AGENTS, AGENTS_OR_ALL
-from garrison.api.agents.views import Answer, selected
+from garrison.api.agents.views import Answer, select_rows
 from garrison.api.http import envelope, formats
 from garrison.api.http.envelope import Failures, result_texts
-from garrison.api.http.listing import list_page, matching, shape_of
-from garrison.api.http.parameters import Parameter, Q, flag, list_options, listing
+from garrison.api.http.listing import build_list_page, build_list_shape, filter_by_query_and_search
+from garrison.api.http.parameters import Parameter, Q, flag_parameter, list_parameters, parse_list_options
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 
@@ -30,8 +30,8 @@ def upgrade_routes() -> list[Route]:
         Parameter(name="wpk_repo", form=formats.PATH),
         Parameter(name="upgrade_version", form=formats.ALPHANUMERIC),
         Parameter(name="package_type", choices=("rpm", "deb")),
-        flag("use_http"),
-        flag("force"),
+        flag_parameter("use_http"),
+        flag_parameter("force"),
     ]
     from_file = [
         Parameter(name="file_path", form=formats.PATH, required=True),
@@ -41,24 +41,39 @@ def upgrade_routes() -> list[Route]:
         AGENTS,
         Parameter(name="tasks_list", form=formats.NUMBERS, is_list=True),
         *(Parameter(name=name, form=formats.SYMBOLS) for name in ("command", "node", "module", "status")),
-        *listing("distinct"),
+        *list_parameters("distinct"),
     ]
     return [
         *(
-            route(f"PUT /agents/{end}", action, NO_UPGRADES, _upgrade, query=[AGENTS_OR_ALL, *more, *chosen])
+            route(
+                f"PUT /agents/{end}",
+                action,
+                NO_UPGRADES,
+                _upgrade_agents,
+                query=[AGENTS_OR_ALL, *more, *chosen],
+            )
             for end, more in (("upgrade", from_repository), ("upgrade_custom", from_file))
         ),
-        route("GET /agents/upgrade_result", action, "always empty", _results, query=[AGENTS, *chosen]),
-        route("GET /tasks/status", "task:status", "always empty", _tasks, query=tasks),
+        route(
+            "GET /agents/upgrade_result",
+            action,
+            "always empty",
+            _list_upgrade_results,
+            query=[AGENTS, *chosen],
+        ),
+        route("GET /tasks/status", "task:status", "always empty", _list_tasks, query=tasks),
     ]
 
 
-def _failures(call: Call, api: Api, code: int, detail: str) -> Failures:
+def _collect_failures(call: Call, api: Api, code: int, detail: str) -> Failures:
     """A failure for each agent of the call; `code` is for active agents that pass the filters."""
     given, failures = () if "all" in call["agents_list"] else call["agents_list"], Failures()
-    rows = selected(call, api, "agent:upgrade", given, failures)
+    rows = select_rows(call, api, "agent:upgrade", given, failures)
     filtered = filters.filtered_rows(rows, call.values, call.at)
-    passed = {row.agent.id for row in matching(filtered, list_options(call.values), SHAPE, call.at)}
+    passed = {
+        row.agent.id
+        for row in filter_by_query_and_search(filtered, parse_list_options(call.values), SHAPE, call.at)
+    }
     for row in rows:
         identity = row.agent.id
         if row.state == "active" and identity in passed and not row.is_manager:
@@ -68,18 +83,18 @@ def _failures(call: Call, api: Api, code: int, detail: str) -> Failures:
     return failures
 
 
-async def _upgrade(call: Call, api: Api) -> Answer:
-    failures = await api.thread_pool(lambda: _failures(call, api, 1731, NO_UPGRADES))
+async def _upgrade_agents(call: Call, api: Api) -> Answer:
+    failures = await api.thread_pool(lambda: _collect_failures(call, api, 1731, NO_UPGRADES))
     return envelope.list_result([], failures, result_texts("upgrade tasks", "were created"))
 
 
-async def _results(call: Call, api: Api) -> Answer:
-    failures = await api.thread_pool(lambda: _failures(call, api, 1813, NO_TASK))
+async def _list_upgrade_results(call: Call, api: Api) -> Answer:
+    failures = await api.thread_pool(lambda: _collect_failures(call, api, 1813, NO_TASK))
     texts = result_texts("upgrade tasks", "were returned")
     return envelope.list_result([], failures if call["agents_list"] else None, texts)
 
 
-async def _tasks(call: Call, api: Api) -> Answer:
-    shape = replace(shape_of(TASK_FIELDS), is_database=True)
-    page = list_page([], list_options(call.values), shape, call.at)
+async def _list_tasks(call: Call, api: Api) -> Answer:
+    shape = replace(build_list_shape(TASK_FIELDS), is_database=True)
+    page = build_list_page([], parse_list_options(call.values), shape, call.at)
     return envelope.list_result(page.items, None, result_texts("tasks", "were returned"))

@@ -15,8 +15,8 @@ from garrison.api.agents.items import MANAGER_ID, NEVER, SHAPE, AgentRow
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
-from garrison.api.http.listing import list_page, matching, shape_of
-from garrison.api.http.parameters import list_options
+from garrison.api.http.listing import build_list_page, build_list_shape, filter_by_query_and_search
+from garrison.api.http.parameters import parse_list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.core import version
@@ -42,7 +42,7 @@ def find_row(api: Api, identity: str) -> AgentRow | None:
     return AgentRow(agent, status, api.cluster.host_of(status.node) if status.node else "")
 
 
-def visible(call: Call, rows: IndexRows, action: str = "agent:read") -> IndexRows:
+def visible_rows(call: Call, rows: IndexRows, action: str = "agent:read") -> IndexRows:
     """The rows on which the action is allowed."""
     if call.rights.allows_all(action, "agent:id"):
         return rows
@@ -55,18 +55,20 @@ def facts_of(api: Api, identity: str) -> Facts:
     return row.facts() if row is not None else {"agent:id": (identity,), "agent:group": ()}
 
 
-def selected(call: Call, api: Api, action: str, ids: Sequence[str], failures: Failures) -> Sequence[AgentRow]:
+def select_rows(
+    call: Call, api: Api, action: str, ids: Sequence[str], failures: Failures
+) -> Sequence[AgentRow]:
     """The rows of the given ids, or all visible rows. Missing and forbidden agents go into `failures`."""
     if not ids:
-        return visible(call, all_rows(api), action)
-    found = []
+        return visible_rows(call, all_rows(api), action)
+    selected_rows = []
     for identity in call.rights.chosen(action, ids, lambda each: facts_of(api, each), failures):
         row = find_row(api, identity)
         if row is None:
             failures.add(identity, 1701)
         else:
-            found.append(row)
-    return sorted(found, key=lambda row: int(row.agent.id))
+            selected_rows.append(row)
+    return sorted(selected_rows, key=lambda row: int(row.agent.id))
 
 
 def required_row(call: Call, api: Api, action: str, identity: str) -> AgentRow:
@@ -80,121 +82,132 @@ def required_row(call: Call, api: Api, action: str, identity: str) -> AgentRow:
 
 async def list_agents(call: Call, api: Api) -> Answer:
     """List agents with filters."""
-    return await api.thread_pool(lambda: _list(call, api))
+    return await api.thread_pool(lambda: _list_filtered_agents(call, api))
 
 
-def _list(call: Call, api: Api) -> Answer:
+def _list_filtered_agents(call: Call, api: Api) -> Answer:
     failures, given = Failures(), call["agents_list"]
-    rows = filters.filtered_rows(selected(call, api, "agent:read", given, failures), call.values, call.at)
-    page = list_page(rows, list_options(call.values), SHAPE, call.at)
+    rows = filters.filtered_rows(select_rows(call, api, "agent:read", given, failures), call.values, call.at)
+    page = build_list_page(rows, parse_list_options(call.values), SHAPE, call.at)
     return envelope.list_result(page.items, failures, FOUND, page.total)
 
 
-def _paged(call: Call, rows: Sequence[AgentRow]) -> Answer:
-    page = list_page(rows, list_options(call.values), SHAPE, call.at)
+def _page_response(call: Call, rows: Sequence[AgentRow]) -> Answer:
+    page = build_list_page(rows, parse_list_options(call.values), SHAPE, call.at)
     return envelope.list_result(page.items, None, FOUND, page.total)
 
 
-async def no_group(call: Call, api: Api) -> Answer:
+async def list_agents_without_group(call: Call, api: Api) -> Answer:
     """Agents without a group."""
     return await api.thread_pool(
-        lambda: _paged(call, visible_agents(call, api).where("group", lambda groups: not groups))
+        lambda: _page_response(call, visible_agents(call, api).where("group", lambda groups: not groups))
     )
 
 
-async def outdated(call: Call, api: Api) -> Answer:
+async def list_outdated_agents(call: Call, api: Api) -> Answer:
     """Agents whose version differs from the manager's. Agents that never connected have no version and are left out."""
     own = f"Wazuh v{version.PROTOCOL}"
     return await api.thread_pool(
-        lambda: _paged(
-            call, visible(call, all_rows(api)).where("version", lambda found: found not in (None, own))
+        lambda: _page_response(
+            call, visible_rows(call, all_rows(api)).where("version", lambda found: found not in (None, own))
         )
     )
 
 
 async def distinct(call: Call, api: Api) -> Answer:
     """Number of agents by combination of fields."""
-    return await api.thread_pool(lambda: _distinct(call, api))
+    return await api.thread_pool(lambda: _count_distinct_values(call, api))
 
 
-def _distinct(call: Call, api: Api) -> Answer:
+def _count_distinct_values(call: Call, api: Api) -> Answer:
     fields = call["fields"] or tuple(items.FIELDS)
     for name in fields:
         if name not in items.FIELDS:
             raise failure(1724, f"agents have no field '{name[:60]}'; they have {', '.join(items.FIELDS)}")
-    rows = matching(visible(call, all_rows(api)), list_options(call.values), SHAPE, call.at)
-    assert isinstance(rows, IndexRows)
-    shape = replace(shape_of(fields, numbers=("count",)), is_database=True)
-    found = list_page(
-        _counted(rows, *fields), list_options({**call.values, "q": "", "search": ""}), shape, call.at
+    rows = filter_by_query_and_search(
+        visible_rows(call, all_rows(api)), parse_list_options(call.values), SHAPE, call.at
     )
-    return envelope.list_result(found.items, None, FOUND, len(rows))  # the total counts agents, as in 4.x
+    assert isinstance(rows, IndexRows)
+    shape = replace(build_list_shape(fields, numbers=("count",)), is_database=True)
+    page = build_list_page(
+        _count_combinations(rows, *fields),
+        parse_list_options({**call.values, "q": "", "search": ""}),
+        shape,
+        call.at,
+    )
+    return envelope.list_result(page.items, None, FOUND, len(rows))  # the total counts agents, as in 4.x
 
 
 def visible_agents(call: Call, api: Api) -> IndexRows:
     """The visible agents by id, without the manager."""
-    return visible(call, all_rows(api)[1:])
+    return visible_rows(call, all_rows(api)[1:])
 
 
-def _counted(rows: IndexRows, *fields: str) -> list[Answer]:
-    return items.grouped(rows.tally(fields), fields)
+def _count_combinations(rows: IndexRows, *fields: str) -> list[Answer]:
+    return items.count_by_fields(rows.tally(fields), fields)
 
 
-def _counts(rows: IndexRows, name: str) -> dict[Any, int]:
+def _count_by_field(rows: IndexRows, name: str) -> dict[Any, int]:
     """Number of agents by the value of one field."""
     return {value: count for (value,), count in rows.tally((name,)).items()}
 
 
 def _status_summary(rows: IndexRows) -> Answer:
     """Connection states and configuration states of agents, without the manager."""
-    synced = _counts(rows, "group_config_status").get(items.SYNCED, 0)
+    synced = _count_by_field(rows, "group_config_status").get(items.SYNCED, 0)
     configuration = {"synced": synced, "not_synced": len(rows) - synced, "total": len(rows)}
-    return {"connection": items.counts(_counts(rows, "status")), "configuration": configuration}
+    return {"connection": items.counts(_count_by_field(rows, "status")), "configuration": configuration}
 
 
-def _platforms(rows: IndexRows) -> dict[str, int]:
-    found = _counts(rows, "os.platform")
-    return {name: found[name] for name in sorted(filter(None, found))}
+def _count_platforms(rows: IndexRows) -> dict[str, int]:
+    counts = _count_by_field(rows, "os.platform")
+    return {name: counts[name] for name in sorted(filter(None, counts))}
 
 
-async def summary(call: Call, api: Api) -> Answer:
+async def get_summary(call: Call, api: Api) -> Answer:
     """Number of agents by state, platform and group."""
-    return await api.thread_pool(lambda: _summary(call, api))
+    return await api.thread_pool(lambda: _build_summary(call, api))
 
 
-def _summary(call: Call, api: Api) -> Answer:
+def _build_summary(call: Call, api: Api) -> Answer:
     wanted = set(call["agents_list"])
     rows = visible_agents(call, api)
     if wanted:
         rows = rows.where("id", wanted.__contains__)
-    states = items.counts(_counts(rows, "status"))
+    states = items.counts(_count_by_field(rows, "status"))
     del states["total"]
     data = {
         "status": states,
-        "os": _platforms(rows),
-        "groups": items.members_of(rows.tally(("group",))),
+        "os": _count_platforms(rows),
+        "groups": items.count_group_members(rows.tally(("group",))),
     }
     return envelope.data_result(data, "The summary was returned")
 
 
 async def summary_status(call: Call, api: Api) -> Answer:
     """Number of agents by state, and by whether they have their groups' configuration."""
-    found = await api.thread_pool(lambda: _status_summary(visible_agents(call, api)))
-    return envelope.data_result(found, "The summary was returned")
+    status_counts = await api.thread_pool(lambda: _status_summary(visible_agents(call, api)))
+    return envelope.data_result(status_counts, "The summary was returned")
 
 
 async def summary_os(call: Call, api: Api) -> Answer:
     """The platforms of all agents."""
-    platforms = await api.thread_pool(lambda: _platforms(visible_agents(call, api)))
-    page = list_page(
-        [{"os": each} for each in sorted(platforms)], list_options(call.values), _PLATFORMS, call.at
+    platforms = await api.thread_pool(lambda: _count_platforms(visible_agents(call, api)))
+    page = build_list_page(
+        [{"os": platform} for platform in sorted(platforms)],
+        parse_list_options(call.values),
+        _PLATFORMS,
+        call.at,
     )
     return envelope.list_result(
-        [each["os"] for each in page.items], None, result_texts("platforms", "were returned"), page.total
+        [platform["os"] for platform in page.items],
+        None,
+        result_texts("platforms", "were returned"),
+        page.total,
     )
 
 
-_PLATFORMS = shape_of(["os"], order="os")
+_PLATFORMS = build_list_shape(["os"], order="os")
 
 
 def require_key_access(call: Call, api: Api, identity: str) -> None:
@@ -213,11 +226,11 @@ async def key(call: Call, api: Api) -> Answer:
         failures.add(identity, 1703 if identity == MANAGER_ID else 1701)
         return envelope.list_result([], failures, texts)
     return envelope.list_result(
-        [{"id": agent.id, "key": key_text(agent.id, agent.name, agent.ip, agent.key)}], None, texts
+        [{"id": agent.id, "key": encode_agent_key(agent.id, agent.name, agent.ip, agent.key)}], None, texts
     )
 
 
-def key_text(identity: str, name: str, ip: str, secret: str) -> str:
+def encode_agent_key(identity: str, name: str, ip: str, secret: str) -> str:
     """Base64 of `id name ip secret`."""
     return base64.b64encode(f"{identity} {name} {ip} {secret}".encode()).decode()
 
@@ -225,36 +238,38 @@ def key_text(identity: str, name: str, ip: str, secret: str) -> str:
 async def is_synced(call: Call, api: Api) -> Answer:
     """Whether the agent has its groups' configuration. Failures 1701, 1703."""
     identity, failures = call["agent_id"], Failures()
-    rows = selected(call, api, "agent:read", [identity], failures)
+    rows = select_rows(call, api, "agent:read", [identity], failures)
     if rows and rows[0].is_manager:
         failures.add(identity, 1703)
-    found = [{"id": row.agent.id, "synced": row.status.group_synced} for row in rows if not row.is_manager]
-    return envelope.list_result(found, failures, FOUND)
+    sync_states = [
+        {"id": row.agent.id, "synced": row.status.group_synced} for row in rows if not row.is_manager
+    ]
+    return envelope.list_result(sync_states, failures, FOUND)
 
 
-async def overview(call: Call, api: Api) -> Answer:
+async def get_overview(call: Call, api: Api) -> Answer:
     """The data of a dashboard's first page."""
-    data, members = await api.thread_pool(lambda: _overview(call, api))
-    groups = [group_item(api, name, members.get(name, 0), "md5") for name in _seen_groups(call, api)]
+    data, members = await api.thread_pool(lambda: _build_overview(call, api))
+    groups = [group_item(api, name, members.get(name, 0), "md5") for name in _visible_groups(call, api)]
     return envelope.data_result({**data, "groups": groups}, "The overview was returned")
 
 
-def _overview(call: Call, api: Api) -> tuple[Answer, dict[str, int]]:
+def _build_overview(call: Call, api: Api) -> tuple[Answer, dict[str, int]]:
     """The overview without its groups, and the number of agents in each group."""
     rows = visible_agents(call, api)
     newest = rows.by("dateAdd", is_down=False)[-1] if len(rows) else None
     data = {
-        "nodes": _counted(rows, "node_name"),
+        "nodes": _count_combinations(rows, "node_name"),
         "groups": [],
-        "agent_os": _counted(rows, "os.name", "os.platform", "os.version"),
+        "agent_os": _count_combinations(rows, "os.name", "os.platform", "os.version"),
         "agent_status": _status_summary(rows),
-        "agent_version": _counted(rows, "version"),
-        "last_registered_agent": [items.item(newest)] if newest is not None else [],
+        "agent_version": _count_combinations(rows, "version"),
+        "last_registered_agent": [items.agent_object(newest)] if newest is not None else [],
     }
-    return data, items.members_of(rows.tally(("group",)))
+    return data, items.count_group_members(rows.tally(("group",)))
 
 
-def _seen_groups(call: Call, api: Api) -> Iterable[str]:
+def _visible_groups(call: Call, api: Api) -> Iterable[str]:
     if not call.rights.allows_any("group:read"):
         return ()
     return call.rights.visible("group:read", api.groups.groups(), lambda name: {"group:id": (name,)})

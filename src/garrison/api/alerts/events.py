@@ -13,8 +13,8 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from garrison.api.agents.views import facts_of
-from garrison.api.alerts.filter import filter_of
-from garrison.api.alerts.views import at_node, search_of
+from garrison.api.alerts.filter import build_filter
+from garrison.api.alerts.views import add_node_name, build_search
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.errors import ApiError
@@ -23,7 +23,7 @@ from garrison.api.ports import AlertListener, Api
 from garrison.api.security.accounts import Caller
 from garrison.core.errors import Refused
 from garrison.history.search.live import LiveAlert
-from garrison.history.search.match import Test, agent_of, matcher
+from garrison.history.search.match import Test, agent_of, build_alert_matcher
 
 EVENTS = "text/event-stream; charset=utf-8"
 STAT_EVERY_S = 5.0
@@ -41,10 +41,10 @@ MAX_AT_ONCE = 100
 """Alerts handled in one step."""
 
 
-async def stream(call: Call, api: Api) -> ApiReply:
+async def stream_alerts(call: Call, api: Api) -> ApiReply:
     """The alerts of all nodes from now on."""
-    search_of(call, api)
-    test = matcher(filter_of(call.values, None, call.at))
+    build_search(call, api)
+    test = build_alert_matcher(build_filter(call.values, None, call.at))
     listener = api.stream.listen(call["level"])
     events = _Events(call, api, test)
     headers = (("X-Accel-Buffering", "no"),)
@@ -89,12 +89,12 @@ class _Events:
                 now = clock.monotonic()
                 if check.is_due(now) and not await self._refresh_caller():
                     return
-                text = self._alerts(listener)
+                text = self._encode_pending_alerts(listener)
                 if missed := listener.buffer.missed():
                     self._seen += missed
-                    text += _event("gap", {"missed": missed})
+                    text += _encode_event("gap", {"missed": missed})
                 if stat.is_due(now):
-                    text += _event("stat", {"seen": self._seen, "sent": self._sent})
+                    text += _encode_event("stat", {"seen": self._seen, "sent": self._sent})
                 if comment.is_due(now):
                     text += b": still here\n\n"
                 if text:
@@ -111,8 +111,8 @@ class _Events:
             return False
         return self._caller.rights.allows_any("agent:read")
 
-    def _alerts(self, listener: AlertListener) -> bytes:
-        found = []
+    def _encode_pending_alerts(self, listener: AlertListener) -> bytes:
+        events = []
         for _ in range(MAX_AT_ONCE):
             live = listener.buffer.next()
             if live is None:
@@ -122,9 +122,9 @@ class _Events:
             self._seen += 1
             if self._test(live.alert, live.lowered):
                 self._sent += 1
-                item = at_node(live.node, live.alert)
-                found.append(_event("alert", item, f"{live.node}:{live.number}"))
-        return b"".join(found)
+                item = add_node_name(live.node, live.alert)
+                events.append(_encode_event("alert", item, f"{live.node}:{live.number}"))
+        return b"".join(events)
 
     def _may_read(self, live: LiveAlert) -> bool:
         identity = agent_of(live.alert)
@@ -134,7 +134,7 @@ class _Events:
         return self._readable[identity]
 
 
-def _event(kind: str, data: dict[str, Any], identity: str = "") -> bytes:
+def _encode_event(kind: str, data: dict[str, Any], identity: str = "") -> bytes:
     """Format one event. JSON contains no line ends, so no log text can end an event."""
     head = f"event: {kind}\n" + (f"id: {identity}\n" if identity else "")
     return head.encode() + b"data: " + envelope.encode(data) + b"\n\n"

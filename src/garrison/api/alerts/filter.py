@@ -10,7 +10,7 @@ from garrison.api.http import formats
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, Values
 from garrison.core.times import parse_time
-from garrison.history.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, is_deeper
+from garrison.history.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, exceeds_depth
 from garrison.history.segments import Kind
 from garrison.query import list_filter
 from garrison.query.checks import parse_record_query
@@ -45,7 +45,7 @@ FILTERS = (
 )
 
 
-def filter_of(
+def build_filter(
     values: Values, readable: tuple[str, ...] | None, at: datetime, kind: Kind = "alerts"
 ) -> AlertFilter:
     """The filter of a call. Error 400 for invalid times, 1407 for an invalid query."""
@@ -57,19 +57,19 @@ def filter_of(
         since=since,
         until=until,
         kind=kind,
-        address=address_of(values["address"]),
+        address=parse_address(values["address"]),
         user=values["user"],
         min_level=values["level"],
         rule=values["rule"],
         rule_group=values["rule_group"],
         agent=values["agent"],
         text=values["text"],
-        where=condition_of(values["q"]),
+        where=parse_query(values["q"]),
         readable=readable,
     )
 
 
-def address_of(text: str) -> str:
+def parse_address(text: str) -> str:
     """An address without blanks around it; error 1307 for any other text but an empty one."""
     address = text.strip().partition("%")[0]
     try:
@@ -91,10 +91,10 @@ def parameter_time(text: str, name: str, at: datetime) -> float:
         raise failure(1412, f"{name}: {error}") from error
 
 
-def condition_of(text: str) -> Condition | None:
+def parse_query(text: str) -> Condition | None:
     """The conditions of a query with parentheses; it may name any member of an alert."""
-    with list_filter.numbered_errors(SEARCH):
+    with list_filter.translate_query_errors(SEARCH):
         condition = parse_record_query(text) if text else None
-    if is_deeper(condition, MAX_DEPTH):
+    if exceeds_depth(condition, MAX_DEPTH):
         raise failure(1407, f"the query has more than {MAX_DEPTH} levels of conditions")
     return condition

@@ -11,7 +11,7 @@ from typing import Any
 
 from garrison.api.http.envelope import ApiReply, Failures, list_result, result_texts
 from garrison.api.http.errors import failure
-from garrison.api.http.parameters import BodyMember, flag
+from garrison.api.http.parameters import BodyMember, flag_parameter
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.api.rpc import MAX_EVENT_BYTES, MAX_EVENTS, MAX_OTLP_BYTES, IngestEvents, IngestLogs
@@ -53,7 +53,11 @@ def otlp_route() -> Route:
         "event:ingest",
         "send logs of OpenTelemetry to the analysis",
         ingest_otlp,
-        query=[flag("as_json", about="analyze each record with its attributes, instead of its text alone")],
+        query=[
+            flag_parameter(
+                "as_json", about="analyze each record with its attributes, instead of its text alone"
+            )
+        ],
         body=Body(content_type=PROTOBUF, required=False, max_bytes=MAX_OTLP_BYTES),
         content_types=(PROTOBUF,),
         takes_basic=True,
@@ -68,7 +72,7 @@ async def ingest_otlp(call: Call, api: Api) -> ApiReply:
         from garrison.api.alerts import otlp  # most nodes never need protobuf
 
         logs, rejected = otlp.decode_logs(call.body, as_json=call["as_json"])
-        return IngestLogs(logs), otlp.encode_answer(rejected)
+        return IngestLogs(logs), otlp.encode_response(rejected)
 
     question, answer = await api.thread_pool(decode)
     try:

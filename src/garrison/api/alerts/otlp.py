@@ -34,17 +34,20 @@ def decode_logs(body: bytes, *, as_json: bool) -> tuple[list[tuple[str, str]], i
     """Return location and text of each record, and the number of records that are too long. Errors 400 and 413."""
     logs: list[tuple[str, str]] = []
     rejected = text_bytes = 0
-    groups = _request(body).resource_logs
-    if len(groups) > MAX_OTLP_RECORDS or sum(len(each.scope_logs) for each in groups) > MAX_OTLP_RECORDS:
+    groups = _decode_request(body).resource_logs
+    if (
+        len(groups) > MAX_OTLP_RECORDS
+        or sum(len(resource_logs.scope_logs) for resource_logs in groups) > MAX_OTLP_RECORDS
+    ):
         raise failure(1012, f"a request has at most {MAX_OTLP_RECORDS} resources and scopes", status=413)
     for group in groups:
-        resource = _members(group.resource.attributes)
+        resource = _convert_pairs(group.resource.attributes)
         names = (str(resource.get(name, "-"))[:100] for name in ("host.name", "service.name"))
         location = "/".join(["otlp", *(_NO_NAME.sub("_", name) for name in names)])
         for scope in group.scope_logs:
             for record in scope.log_records:
                 plain = b"" if as_json else record.body.string_value.rstrip("\r\n").encode()
-                text = plain or _json_form(record, scope.scope.name, resource)
+                text = plain or _encode_record_json(record, scope.scope.name, resource)
                 text_bytes += len(text)
                 if text_bytes > MAX_TEXT_BYTES or len(logs) + rejected >= MAX_OTLP_RECORDS:
                     limit = f"{MAX_OTLP_RECORDS} records and {MAX_TEXT_BYTES} bytes of events"
@@ -56,7 +59,7 @@ def decode_logs(body: bytes, *, as_json: bool) -> tuple[list[tuple[str, str]], i
     return logs, rejected
 
 
-def encode_answer(rejected: int) -> bytes:
+def encode_response(rejected: int) -> bytes:
     """Return the answer to a request whose other records are written."""
     answer = service.ExportLogsServiceResponse()
     if rejected:
@@ -65,7 +68,7 @@ def encode_answer(rejected: int) -> bytes:
     return bytes(answer.SerializeToString())
 
 
-def _request(body: bytes) -> service.ExportLogsServiceRequest:
+def _decode_request(body: bytes) -> service.ExportLogsServiceRequest:
     request = service.ExportLogsServiceRequest()
     try:
         if body.startswith(b"\x1f\x8b"):  # gzip; no protobuf message begins with this byte
@@ -82,7 +85,7 @@ def _request(body: bytes) -> service.ExportLogsServiceRequest:
     return request
 
 
-def _json_form(record: LogRecord, scope: str, resource: dict[str, Any]) -> bytes:
+def _encode_record_json(record: LogRecord, scope: str, resource: dict[str, Any]) -> bytes:
     members = {
         "severity_text": record.severity_text,
         "severity_number": record.severity_number,
@@ -91,18 +94,18 @@ def _json_form(record: LogRecord, scope: str, resource: dict[str, Any]) -> bytes
         "trace_id": record.trace_id.hex(),
         "span_id": record.span_id.hex(),
         "scope": scope,
-        "attributes": _members(record.attributes),
+        "attributes": _convert_pairs(record.attributes),
         "resource": resource,
     }
     given = {name: value for name, value in members.items() if value}
-    return orjson.dumps({"otlp": {"body": _value(record.body), **given}})
+    return orjson.dumps({"otlp": {"body": _convert_value(record.body), **given}})
 
 
-def _members(pairs: Iterable[KeyValue]) -> dict[str, Any]:
-    return {pair.key: _value(pair.value) for pair in pairs}
+def _convert_pairs(pairs: Iterable[KeyValue]) -> dict[str, Any]:
+    return {pair.key: _convert_value(pair.value) for pair in pairs}
 
 
-def _value(value: AnyValue) -> Any:
+def _convert_value(value: AnyValue) -> Any:
     """The value for JSON. The protobuf library bounds the depth."""
     match value.WhichOneof("value"):
         case "string_value":
@@ -114,9 +117,9 @@ def _value(value: AnyValue) -> Any:
         case "double_value":
             return value.double_value
         case "kvlist_value":
-            return _members(value.kvlist_value.values)
+            return _convert_pairs(value.kvlist_value.values)
         case "array_value":
-            return [_value(each) for each in value.array_value.values]
+            return [_convert_value(element) for element in value.array_value.values]
         case "bytes_value":
             return value.bytes_value.decode("utf-8", "backslashreplace")
     return None

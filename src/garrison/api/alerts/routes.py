@@ -36,10 +36,10 @@ def alert_routes() -> list[Route]:
     """All operations under /x/v1/alerts and /x/v1/events. Each node limits the time of its own search."""
     read = "agent:read"
     searches = (
-        ("", "the newest {}", views.find, PAGE),
+        ("", "the newest {}", views.find_records, PAGE),
         ("/histogram", "{} by time, rule and agent", views.histogram, (BUCKETS,)),
-        ("/count", "{} by the values of any fields", views.count, COUNT),
-        ("/export", "all matching {} as one file", views.export, EXPORT),
+        ("/count", "{} by the values of any fields", views.count_top_values, COUNT),
+        ("/export", "all matching {} as one file", views.export_records, EXPORT),
     )
     return [
         *(
@@ -49,7 +49,7 @@ def alert_routes() -> list[Route]:
                 about.format(kind),
                 partial(view, kind),
                 query=[*TIMES, *FILTERS, *more, WAIT],
-                content_types=tuple(FORMATS.values()) if view is views.export else (RESULT,),
+                content_types=tuple(FORMATS.values()) if view is views.export_records else (RESULT,),
                 has_time_limit=False,
             )
             for kind in KINDS
@@ -59,7 +59,7 @@ def alert_routes() -> list[Route]:
             "GET /x/v1/alerts/stream",
             read,
             "alerts as they are written, as server-sent events",
-            alert_events.stream,
+            alert_events.stream_alerts,
             query=FILTERS,
             content_types=(alert_events.EVENTS,),
             has_time_limit=False,

@@ -8,8 +8,8 @@ from typing import Any
 
 from msgspec import structs
 
-from garrison.api.agents.views import all_rows, visible
-from garrison.api.alerts.filter import filter_of
+from garrison.api.agents.views import all_rows, visible_rows
+from garrison.api.alerts.filter import build_filter
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply, result_texts
 from garrison.api.http.errors import failure
@@ -17,8 +17,8 @@ from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.core.times import time_text
 from garrison.history.search import export_client, merge
-from garrison.history.search.cluster_client import ClusterSearch, deletions_of, down_text
-from garrison.history.search.lines import alert_of
+from garrison.history.search.cluster_client import ClusterSearch, deletions_of, describe_down_node
+from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.merge import MergedAlert
 from garrison.history.search.messages import (
     MAX_HITS,
@@ -38,30 +38,31 @@ async def readable_agents(call: Call, api: Api) -> tuple[str, ...] | None:
     """The ids of the agents whose alerts the caller may read; None for all."""
     if call.rights.allows_all("agent:read", "agent:id"):
         return None
-    return await api.thread_pool(lambda: tuple(row.agent.id for row in visible(call, all_rows(api))))
+    return await api.thread_pool(lambda: tuple(row.agent.id for row in visible_rows(call, all_rows(api))))
 
 
-def search_of(call: Call, api: Api) -> ClusterSearch:
+def build_search(call: Call, api: Api) -> ClusterSearch:
     """The search over the nodes of a call. Error 1730 for an unknown node."""
     missing = {
-        each.name: down_text(each.name, each.history_since, each.left_at) for each in api.cluster.absent()
+        node.name: describe_down_node(node.name, node.history_since, node.left_at)
+        for node in api.cluster.absent()
     }
     live = api.cluster.nodes()
-    return ClusterSearch(api.alerts, [each.name for each in live], missing, call["node"], deletions_of(live))
+    return ClusterSearch(api.alerts, [node.name for node in live], missing, call["node"], deletions_of(live))
 
 
-async def _wanted(kind: Kind, call: Call, api: Api) -> AlertFilter:
-    return filter_of(call.values, await readable_agents(call, api), call.at, kind)
+async def _readable_filter(kind: Kind, call: Call, api: Api) -> AlertFilter:
+    return build_filter(call.values, await readable_agents(call, api), call.at, kind)
 
 
-async def find(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
+async def find_records(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
     """The newest records of all nodes."""
     offset, limit = call["offset"], call["limit"]
     if offset + limit > MAX_HITS:
         raise failure(2003, f"offset: pages end at {MAX_HITS} {kind}; ask for an earlier time with 'until'")
-    search, wanted = search_of(call, api), await _wanted(kind, call, api)
+    search, wanted = build_search(call, api), await _readable_filter(kind, call, api)
     page, total = await search.page(wanted, offset, limit)
-    items = [_item(row) for row in page]
+    items = [_alert_object(row) for row in page]
     result = envelope.list_result(items, None, result_texts(kind, "were returned"), total)
     result["data"] |= _node_results(search) | {"hints": await search.hints(wanted, records=items)}
     if not result["data"]["is_complete"]:
@@ -69,30 +70,30 @@ async def find(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
     return result
 
 
-async def count(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
+async def count_top_values(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
     """The most frequent values of some fields."""
-    search, fields = search_of(call, api), tuple(call["by"].split(","))
-    wanted = await _wanted(kind, call, api)
-    found = await search.gather(CountValues(filter=wanted, by=fields), CountedValues)
-    top = merge.top_values(list(found.values()), call["limit"])
+    search, fields = build_search(call, api), tuple(call["by"].split(","))
+    wanted = await _readable_filter(kind, call, api)
+    node_counts = await search.gather(CountValues(filter=wanted, by=fields), CountedValues)
+    top = merge.top_values(list(node_counts.values()), call["limit"])
     groups = [
         {
-            "values": each.values,
-            "count": each.count,
-            "first": time_text(each.first_ms),
-            "last": time_text(each.last_ms),
+            "values": group.values,
+            "count": group.count,
+            "first": time_text(group.first_ms),
+            "last": time_text(group.last_ms),
         }
-        for each in top.groups
+        for group in top.groups
     ]
     data = {"by": fields, "groups": groups, "has_more": top.has_more, "is_exact": top.is_exact}
     hints = await search.hints(wanted, merge.empty_fields(fields, top))
     return envelope.data_result(data | _node_results(search) | {"hints": hints})
 
 
-async def export(kind: Kind, call: Call, api: Api) -> ApiReply:
+async def export_records(kind: Kind, call: Call, api: Api) -> ApiReply:
     """All matches as one file. An error after its first bytes breaks the connection, so that no cut file looks whole."""
-    form, wanted = call["format"], await _wanted(kind, call, api)
-    pieces = export_client.export(search_of(call, api), wanted, form, is_partial=call["partial"])
+    form, wanted = call["format"], await _readable_filter(kind, call, api)
+    pieces = export_client.export_matches(build_search(call, api), wanted, form, is_partial=call["partial"])
     first = await anext(pieces, b"")
 
     async def content() -> AsyncIterator[bytes]:
@@ -105,14 +106,14 @@ async def export(kind: Kind, call: Call, api: Api) -> ApiReply:
     return ApiReply(200, b"", export_client.FORMATS[form], headers, stream=content())
 
 
-def at_node(node: str, alert: Mapping[str, Any]) -> dict[str, Any]:
+def add_node_name(node: str, alert: Mapping[str, Any]) -> dict[str, Any]:
     """The alert as JSON object. The cluster reports its node, because an alert could name another one."""
     return {"node": node, **{name: value for name, value in alert.items() if name != "node"}}
 
 
-def _item(row: MergedAlert) -> dict[str, Any]:
+def _alert_object(row: MergedAlert) -> dict[str, Any]:
     assert row.hit.line is not None
-    return at_node(row.node, alert_of(row.hit.line) or {"id": row.hit.id})
+    return add_node_name(row.node, parse_alert_line(row.hit.line) or {"id": row.hit.id})
 
 
 def _node_results(search: ClusterSearch) -> dict[str, Any]:
@@ -123,16 +124,16 @@ def _node_results(search: ClusterSearch) -> dict[str, Any]:
 
 async def histogram(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
     """Number of records by time and level, and the rules and agents with the most records."""
-    search, wanted = search_of(call, api), await _wanted(kind, call, api)
+    search, wanted = build_search(call, api), await _readable_filter(kind, call, api)
     buckets, span_s = call["buckets"], wanted.until - wanted.since
     step_s = max(1.0, span_s / buckets)
     asked = CountAlerts(filter=wanted, step_s=step_s, buckets=buckets)
     counted = list((await search.gather(asked, CountedAlerts)).values())
-    bands = merge.bands_of(counted, buckets)
+    bands = merge.sum_level_counts(counted, buckets)
     data = {
         "from": wanted.since,
         "step_s": step_s,
-        "searched_from": max((wanted.since, *(each.reached for each in counted))),
+        "searched_from": max((wanted.since, *(node_result.reached for node_result in counted))),
         "low": bands.low,
         "medium": bands.medium,
         "high": bands.high,

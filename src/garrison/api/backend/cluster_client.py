@@ -12,17 +12,17 @@ from garrison.analysis.parsed_files import PARSED
 from garrison.analysis.program import Program
 from garrison.analysis.source import Source
 from garrison.api.rpc import ChangeSharedFile, RunLogTest
-from garrison.api.ruleset.items import malformed_line
+from garrison.api.ruleset.items import find_malformed_line
 from garrison.cluster import roles as membership
 from garrison.cluster.audit.commands import AuditCommands
 from garrison.cluster.commands import CommandDependencies
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import Diagnostic, PeerError, Refused, RuleError
-from garrison.core.garbage import no_collection
+from garrison.core.garbage import gc_disabled
 from garrison.core.log import printable
 from garrison.core.rpc import A, Acknowledged, Request, encode
-from garrison.filesync.manifest import kind_of
+from garrison.filesync.manifest import shared_file_kind
 from garrison.pipeline.logtest import BadRequest, Process, read_request
 from garrison.pipeline.logtest_server import LogTestServer
 
@@ -82,8 +82,11 @@ class ApiCluster:
     async def versions(self, path: str) -> Sequence[Mapping[str, Any]]:
         """The present and former versions of the file, newest first."""
         now, former = await self._parts.shared.changes.versions(path)
-        found = [*([now] if now is not None else []), *former]
-        return [{**asdict(each.item), **asdict(each.stamp), "present": each is now} for each in found]
+        file_versions = [*([now] if now is not None else []), *former]
+        return [
+            {**asdict(version.item), **asdict(version.stamp), "present": version is now}
+            for version in file_versions
+        ]
 
     async def version(self, path: str, digest: str) -> bytes:
         """The content of one version."""
@@ -97,51 +100,53 @@ class ApiCluster:
         await self._parts.dispatcher.call_master(
             ChangeSharedFile(path, digest, " ".join(wanted), asked_by=who)
         )
-        await self._parts.shared.until_here(path, lambda here: here == digest)
+        await self._parts.shared.wait_for_file(path, lambda here: here == digest)
         await self.note("file removed" if content is None else "file changed", path, who)
 
     @handler
     async def _change_file(self, request: ChangeSharedFile) -> Acknowledged:
         self._parts.dispatcher.require_master()
         path, digest, wanted, who = request.path, request.digest or None, request.wanted, request.asked_by
-        kind = kind_of(path)
+        kind = shared_file_kind(path)
         if kind not in CHANGEABLE:
             raise Refused(f"{printable(path)} is not a file that the API changes", 1006)
         content = None if digest is None else await self._parts.shared.changes.content_of(digest)
         async with self._checking:
-            await asyncio.to_thread(self._check_loads, kind, path, content)
+            await asyncio.to_thread(self._require_ruleset_loads, kind, path, content)
         await self._parts.shared.changes.change_file(path, digest, wanted.split(" ") if wanted else (), who)
         return Acknowledged()
 
-    def _check_loads(self, kind: str, path: str, content: bytes | None) -> None:
+    def _require_ruleset_loads(self, kind: str, path: str, content: bytes | None) -> None:
         """Raise `Refused` when this content adds errors to the ruleset. Errors that it already has do not count."""
-        if kind == "lists" and content is not None and (line := malformed_line(content)):
+        if kind == "lists" and content is not None and (line := find_malformed_line(content)):
             raise Refused(f"line {line} of the list is not key:value", 1800)
         if kind not in ("rules", "decoders"):
             return
-        if new := self._new_errors(self._compiled(path, content)[1]):
+        if new := self._new_errors(self._compile_with_content(path, content)[1]):
             raise Refused("\n".join(str(fault) for fault in new[:20])[:1800], 1113)
 
     def _new_errors(self, faults: Sequence[Diagnostic]) -> list[Diagnostic]:
         """The errors that the present ruleset does not have."""
         errors = [fault for fault in faults if not fault.is_warning]
-        known = {str(fault) for fault in self._compiled("", None)[1]} if errors else set()
+        known = {str(fault) for fault in self._compile_with_content("", None)[1]} if errors else set()
         return [fault for fault in errors if str(fault) not in known]
 
     async def faults_with(self, path: str, content: bytes) -> Sequence[Diagnostic]:
         """The faults in the file and those that it causes elsewhere. One check runs at a time, because it keeps a
         core busy."""
         async with self._checking:
-            return (await asyncio.to_thread(self._checked_with, path, content))[1]
+            return (await asyncio.to_thread(self._check_with_content, path, content))[1]
 
-    def _checked_with(self, path: str, content: bytes) -> tuple[Program | None, Sequence[Diagnostic]]:
-        program, found = self._compiled(path, content)
-        own = [fault for fault in found if fault.path == path]
-        faults = [*own, *self._new_errors([fault for fault in found if fault.path != path])]
+    def _check_with_content(self, path: str, content: bytes) -> tuple[Program | None, Sequence[Diagnostic]]:
+        program, diagnostics = self._compile_with_content(path, content)
+        own = [fault for fault in diagnostics if fault.path == path]
+        faults = [*own, *self._new_errors([fault for fault in diagnostics if fault.path != path])]
         # A ruleset that is already broken cannot be tried, so its own errors are returned.
-        return program, faults or ([] if program else found)
+        return program, faults or ([] if program else diagnostics)
 
-    def _compiled(self, path: str, content: bytes | None) -> tuple[Program | None, Sequence[Diagnostic]]:
+    def _compile_with_content(
+        self, path: str, content: bytes | None
+    ) -> tuple[Program | None, Sequence[Diagnostic]]:
         """Compile the ruleset with this content of the file; the program is None when that fails. Faults include
         warnings.
 
@@ -149,7 +154,7 @@ class ApiCluster:
         """
         try:
             source = self._read_with(path, content)
-            with no_collection():
+            with gc_disabled():
                 program = compile_program(source, filters=False, parsed=PARSED)
         except RuleError as error:
             return None, error.faults
@@ -163,13 +168,13 @@ class ApiCluster:
         """The same faults, and the log test's replies with this content of the file. Nothing is stored."""
         if self._logtest is None:
             raise Refused("the log test is switched off in this node (<rule_test>)", 7000)
-        requests = [_process(each) for each in logs]
+        requests = [_build_log_test_request(log_parameters) for log_parameters in logs]
         async with self._checking:
-            program, faults = await asyncio.to_thread(self._checked_with, path, content)
-        return faults, [] if program is None else await self._logtest.try_out(program, requests)
+            program, faults = await asyncio.to_thread(self._check_with_content, path, content)
+        return faults, [] if program is None else await self._logtest.try_unsaved_ruleset(program, requests)
 
 
-def _process(parameters: Mapping[str, Any]) -> Process:
+def _build_log_test_request(parameters: Mapping[str, Any]) -> Process:
     """Build the log test's request for one log."""
     try:
         request = read_request(encode(RunLogTest("log_processing", dict(parameters))))

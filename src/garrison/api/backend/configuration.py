@@ -17,9 +17,9 @@ from garrison.api.rpc import (
 from garrison.config import xml_json
 from garrison.config.masked import masked_configuration
 from garrison.config.reader import load_manager, load_text
-from garrison.config.sections.reading import unrepaired
-from garrison.config.shown import live_part
-from garrison.config.uploaded import check_upload, short_text
+from garrison.config.sections.reading import find_new_tolerated_errors
+from garrison.config.shown import render_running_section
+from garrison.config.uploaded import check_upload, summarize_diagnostics
 from garrison.config.xml import decode_xml
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import ConfigError, Refused, RuleError
@@ -35,13 +35,13 @@ class ConfigurationAnswers:
         self._deps = deps
 
     @handler
-    async def _configuration(self, request: ReadConfiguration) -> ConfigurationItems:
+    async def _get_configuration(self, request: ReadConfiguration) -> ConfigurationItems:
         text = await asyncio.to_thread(load_text, self._deps.home.conf)
         root = decode_xml(text, str(self._deps.home.conf))
         shows = request.shows_secrets
         if request.raw:
             return ConfigurationItems(raw=text if shows else masked_configuration(text))
-        sections = xml_json.sections(root.named("ossec_config"), shows_secrets=shows)
+        sections = xml_json.sections_to_json(root.named("ossec_config"), shows_secrets=shows)
         name, field = request.section, request.field
         if field is not None and name is None:
             raise Refused("a field needs its section", 1307)
@@ -49,33 +49,33 @@ class ConfigurationAnswers:
             return ConfigurationItems([sections], 1)
         if name not in sections:
             raise Refused(f"<{name[:60]}> is not in the configuration", 1106)
-        found = sections[name]
+        section_config = sections[name]
         if field is None:
-            return ConfigurationItems([{name: found}], 1)
-        if not isinstance(found, dict) or field not in found:
+            return ConfigurationItems([{name: section_config}], 1)
+        if not isinstance(section_config, dict) or field not in section_config:
             raise Refused(f"<{name}> has no {field[:60]}", 1103)
-        return ConfigurationItems([{name: {field: found[field]}}], 1)
+        return ConfigurationItems([{name: {field: section_config[field]}}], 1)
 
     @handler
-    async def _live_config(self, request: ShowLiveConfiguration) -> Document:
-        return live_part(self._deps.config, request.component, request.configuration)
+    async def _get_live_config(self, request: ShowLiveConfiguration) -> Document:
+        return render_running_section(self._deps.config, request.component, request.configuration)
 
     @handler
-    async def _validation(self, request: ValidateConfiguration) -> ItemList:
-        faults = await asyncio.to_thread(self._faults)
+    async def _validate_configuration(self, request: ValidateConfiguration) -> ItemList:
+        faults = await asyncio.to_thread(self._describe_errors)
         if faults:
             raise Refused(faults, 1908)
         return items_answer([{"name": self._deps.node_name, "status": "OK"}])
 
-    def _faults(self) -> str:
+    def _describe_errors(self) -> str:
         try:
-            if errors := unrepaired(load_manager(self._deps.home).warnings):
-                return short_text(errors)
+            if errors := find_new_tolerated_errors(load_manager(self._deps.home).warnings):
+                return summarize_diagnostics(errors)
             source = self._deps.read_ruleset()
             if not is_last_good(self._deps.home, source):
                 compile_program(source, filters=False)
         except (ConfigError, RuleError) as error:
-            return short_text(error.faults)
+            return summarize_diagnostics(error.faults)
         return ""
 
     @handler

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 
-from garrison.agent.enroll import password_in
+from garrison.agent.enroll import parse_password
 from garrison.api.backend.dependencies import AnswerDependencies
-from garrison.api.backend.reach_client import reach
+from garrison.api.backend.reach_client import check_reachability
 from garrison.api.backend.trust_client import enrollment_trust
 from garrison.api.rpc import (
     CertificateCheck,
@@ -31,23 +31,25 @@ class EnrollmentAnswers:
         self._reaching = asyncio.Semaphore(MAX_REACHING)
 
     @handler
-    async def _enrollment(self, request: ShowEnrollment) -> EnrollmentAccess:
+    async def _get_enrollment_access(self, request: ShowEnrollment) -> EnrollmentAccess:
         auth, path = self._deps.config.auth, self._deps.home.authd_pass
         reveals = request.reveal and path.is_file()
         return EnrollmentAccess(
             needs_password=auth.use_password,
-            password=password_in(await asyncio.to_thread(load_text, path)) if reveals else None,
+            password=parse_password(await asyncio.to_thread(load_text, path)) if reveals else None,
             agent_port=self._deps.config.agent_port,
             enroll_port=auth.port,
         )
 
     @handler
-    async def _enrollment_trust(self, request: CheckCertificate) -> CertificateCheck:
+    async def _check_certificate(self, request: CheckCertificate) -> CertificateCheck:
         auth, root = self._deps.config.auth, self._deps.home.root
         certificate, key = root / auth.ssl_manager_cert, root / auth.ssl_manager_key
         return await asyncio.to_thread(enrollment_trust, certificate, key, request.addresses)
 
     @handler
-    async def _reach(self, request: ReachAddress) -> Reachability:
+    async def _check_reachability(self, request: ReachAddress) -> Reachability:
         async with self._reaching:
-            return await reach(request.address, (self._deps.config.auth.port, self._deps.config.agent_port))
+            return await check_reachability(
+                request.address, (self._deps.config.auth.port, self._deps.config.agent_port)
+            )

@@ -15,7 +15,7 @@ from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError
 from garrison.core.log import LevelCounter
 from garrison.core.tally import AlertCounts
-from garrison.registry.statuses.model import by_state
+from garrison.registry.statuses.model import count_by_state
 
 LAG_WITHIN_S = 1.0
 """Time for the engine to report its lag. After it, the metrics leave the lag out."""
@@ -41,12 +41,12 @@ class NodeFigures:
         self._start_time = clock.now().timestamp()
         self._master = parts.lease.holder()
         self._changes = 0
-        parts.lease.on_change(self._elected)
+        parts.lease.on_change(self._count_master_change)
         self._logged = LevelCounter()
         for name in ("garrison", "garrison.clusterlog"):
             logging.getLogger(name).addHandler(self._logged)
 
-    def _elected(self, holder: str | None) -> None:
+    def _count_master_change(self, holder: str | None) -> None:
         """A time without a master does not count as a change."""
         if holder is not None:
             self._changes += self._master not in (None, holder)
@@ -55,7 +55,7 @@ class NodeFigures:
     async def now(self) -> MetricFigures:
         """All figures."""
         parts = self._parts
-        resident, host = await asyncio.to_thread(_memory)
+        resident, host = await asyncio.to_thread(_read_memory_usage)
         is_connected = parts.link.is_connected()
         return MetricFigures(
             status=self._status(),
@@ -64,8 +64,8 @@ class NodeFigures:
             is_master=parts.lease.is_held(),
             lease_changes=self._changes,
             takes_writes=is_connected and parts.link.takes_writes(),
-            engine_lag=await self._lag() if is_connected else {},
-            agents_by_status=by_state(parts.status_table.all(), parts.registry.count()),
+            engine_lag=await self._read_replica_lag() if is_connected else {},
+            agents_by_status=count_by_state(parts.status_table.all(), parts.registry.count()),
             waiting_bytes=self._waiting_bytes(),
             logged={level: self._logged.counts[level] for level in ("warning", "error", "critical")},
             started_at=self._start_time,
@@ -76,17 +76,17 @@ class NodeFigures:
             host_memory=host,
         )
 
-    async def _lag(self) -> dict[str, int]:
+    async def _read_replica_lag(self) -> dict[str, int]:
         """The number of entries that each member of the engine is behind; absent members are left out."""
         try:
             async with asyncio.timeout(LAG_WITHIN_S):
-                found = await self._parts.link.replicas_of("agents")
+                lag_by_node = await self._parts.link.replicas_of("agents")
         except (CoordinationError, TimeoutError):
             return {}
-        return {node: lag for node, lag in found.items() if lag >= 0}
+        return {node: lag for node, lag in lag_by_node.items() if lag >= 0}
 
 
-def _memory() -> tuple[dict[str, int], dict[str, int]]:
+def _read_memory_usage() -> tuple[dict[str, int], dict[str, int]]:
     """Return the resident bytes of this process and of its children, such as the engine; and the host's bytes."""
     import psutil  # a node that nobody scrapes does not load it
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.api.backend.dependencies import AnswerDependencies, items_answer
-from garrison.api.http.listing import ListOptions, list_page
+from garrison.api.http.listing import ListOptions, build_list_page
 from garrison.api.nodes import log_lines
 from garrison.api.rpc import (
     DescribeManager,
@@ -29,11 +29,11 @@ from garrison.api.rpc import (
     ShowReadiness,
     SummarizeLog,
 )
-from garrison.config.uploaded import MAX_SHOWN_FAULTS, short_text
+from garrison.config.uploaded import MAX_SHOWN_FAULTS, summarize_diagnostics
 from garrison.coordination.dispatcher import handler
 from garrison.core import version
 from garrison.core.errors import ConfigError, Refused
-from garrison.core.rpc import Acknowledged, Document, convert, encode, plain
+from garrison.core.rpc import Acknowledged, Document, convert, encode, to_json_values
 from garrison.pipeline import logtest
 from garrison.pipeline.logtest import BadRequest
 
@@ -51,7 +51,7 @@ class NodeAnswers:
         self._deps = deps
 
     @handler
-    async def _status(self, request: ListDaemons) -> ItemList:
+    async def _list_daemons(self, request: ListDaemons) -> ItemList:
         running = {part.name for part in self._deps.status().parts if part.running}
         running |= {"wazuh-execd", "wazuh-modulesd", "wazuh-apid"}
         return items_answer(
@@ -59,16 +59,16 @@ class NodeAnswers:
         )
 
     @handler
-    async def _readiness(self, request: ShowReadiness) -> Readiness:
+    async def _get_readiness(self, request: ShowReadiness) -> Readiness:
         status = self._deps.status()
         if status.start_fault:
             return Readiness(reasons=[status.start_fault])
         return Readiness(reasons=[] if status.ready and status.open else status.closed or ["it is starting"])
 
     @handler
-    async def _info(self, request: DescribeManager) -> ItemList:
+    async def _get_info(self, request: DescribeManager) -> ItemList:
         local = time.localtime(self._deps.clock.now().timestamp())
-        found = {
+        node_info = {
             "path": str(self._deps.home.root),
             "version": f"v{version.PROTOCOL}",
             "type": "server",
@@ -78,10 +78,10 @@ class NodeAnswers:
             "tz_name": time.strftime("%Z", local),
             "uuid": str(uuid.uuid5(uuid.NAMESPACE_DNS, self._deps.config.cluster.name)),
         }
-        return items_answer([found])
+        return items_answer([node_info])
 
     @handler
-    async def _api_config(self, request: ShowApiSettings) -> Document:
+    async def _get_api_config(self, request: ShowApiSettings) -> Document:
         return dict(self._deps.settings.api)
 
     @handler
@@ -92,33 +92,33 @@ class NodeAnswers:
     @handler
     async def _reload(self, request: ReloadManager) -> ItemList:
         try:
-            found = await self._deps.reload()
+            outcome = await self._deps.reload()
         except ConfigError as error:
-            raise Refused(short_text(error.faults), 1914) from error
-        lines = list(found.faults[:MAX_SHOWN_FAULTS])
-        if more := len(found.faults) - len(lines):
+            raise Refused(summarize_diagnostics(error.faults), 1914) from error
+        lines = list(outcome.faults[:MAX_SHOWN_FAULTS])
+        if more := len(outcome.faults) - len(lines):
             lines.append(f"and {more} more; garrison check-rules lists them all")
-        lines += [f"<{name}> needs a restart" for name in found.needs_restart]
+        lines += [f"<{name}> needs a restart" for name in outcome.needs_restart]
         return items_answer(lines)
 
-    async def _log_items(self) -> tuple[list[dict[str, Any]], bool]:
+    async def _read_log_items(self) -> tuple[list[dict[str, Any]], bool]:
         path = self._deps.home.ossec_log
         if not path.is_file():
             raise Refused("there is no log file", 1020)
-        return await asyncio.to_thread(_last_items, path)
+        return await asyncio.to_thread(_read_last_items, path)
 
     @handler
-    async def _logs(self, request: ReadLog) -> LogItems:
-        options = convert(plain(request), ListOptions)
-        items, is_cut = await self._log_items()
-        found = log_lines.filtered(items, request.tag, request.level)
-        page = list_page(found[::-1], options, log_lines.SHAPE, self._deps.clock.now())
+    async def _list_logs(self, request: ReadLog) -> LogItems:
+        options = convert(to_json_values(request), ListOptions)
+        items, is_cut = await self._read_log_items()
+        matching_items = log_lines.filter_log_entries(items, request.tag, request.level)
+        page = build_list_page(matching_items[::-1], options, log_lines.SHAPE, self._deps.clock.now())
         return LogItems(page.items, page.total, is_cut)
 
     @handler
-    async def _logs_summary(self, request: SummarizeLog) -> LogItems:
-        items, is_cut = await self._log_items()
-        counts = log_lines.summary(items)
+    async def _summarize_logs(self, request: SummarizeLog) -> LogItems:
+        items, is_cut = await self._read_log_items()
+        counts = log_lines.count_by_tag_and_level(items)
         return LogItems(counts, len(counts), is_cut)
 
     @handler
@@ -128,16 +128,16 @@ class NodeAnswers:
         return hashlib.sha256(json.dumps(own).encode()).hexdigest()
 
     @handler
-    async def _logtest(self, request: RunLogTest) -> Document:
+    async def _run_log_test(self, request: RunLogTest) -> Document:
         if self._deps.logtest is None:
             raise Refused("the log test is switched off in this node (<rule_test>)", 7000)
         try:
             return await self._deps.logtest.answer(logtest.read_request(encode(request)))
         except BadRequest as error:
-            return logtest.failure(error.code, error.message)
+            return logtest.error_reply(error.code, error.message)
 
 
-def _last_items(path: Path) -> tuple[list[dict[str, Any]], bool]:
+def _read_last_items(path: Path) -> tuple[list[dict[str, Any]], bool]:
     """Return the items at the end of a log, and whether the file has older lines."""
     with path.open("rb") as file:
         size = os.fstat(file.fileno()).st_size

@@ -37,7 +37,7 @@ from garrison.api.http.application import Application
 from garrison.api.http.http_server import HttpServer
 from garrison.api.http.routes import Router
 from garrison.api.http.settings import ApiSettings
-from garrison.api.http.settings_reader import load_settings, tls_context
+from garrison.api.http.settings_reader import create_tls_context, load_settings
 from garrison.api.nodes.statistics import NodeHours
 from garrison.api.ports import Api
 from garrison.api.route_table import all_routes
@@ -51,7 +51,7 @@ from garrison.coordination.dispatcher import API_CALL
 from garrison.core import version
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.log import OssecFormatter, add_file
+from garrison.core.log import OssecFormatter, add_file_handler
 from garrison.core.tally import AlertCounts
 from garrison.core.tasks import Stop, TaskSet, every, keep_running
 from garrison.filesync.group_store import GroupStore
@@ -121,8 +121,8 @@ class LocalAgents:
         self._changed_ids: deque[str] = deque()
         self._is_stale = True
         self._updating = threading.Lock()
-        registry.on_change(lambda agent: self._record(agent.id))
-        status_table.on_change(lambda before, after: self._record(after.id))
+        registry.on_change(lambda agent: self._record_change(agent.id))
+        status_table.on_change(lambda before, after: self._record_change(after.id))
 
     def status(self, identity: str) -> AgentStatus | None:
         """The agent's connection status; None when it never connected."""
@@ -139,7 +139,7 @@ class LocalAgents:
         is_outdated = self._groups.sums.is_outdated(agent.groups, status.merged_sum)
         return structs.replace(status, group_synced=False) if is_outdated else status
 
-    def _record(self, identity: str) -> None:
+    def _record_change(self, identity: str) -> None:
         if not self._is_stale:
             self._changed_ids.append(identity)
             self._is_stale = len(self._changed_ids) > MAX_UPDATED
@@ -210,7 +210,7 @@ class ApiPart:
             restart=self._restart_soon,
         )
         self._statistics = StatisticsAnswers(shared)
-        self.cluster = ApiCluster(parts, deps.journal, self._read_with, deps.logtest)
+        self.cluster = ApiCluster(parts, deps.journal, self._read_ruleset_with, deps.logtest)
         topics = NodeAnswers(shared), ConfigurationAnswers(shared), EnrollmentAnswers(shared)
         parts.dispatcher.add(*topics, IngestAnswers(deps.analysis, clock), self._statistics, self.cluster)
         parts.link.serve(API_CALL, partial(answer_node, parts.dispatcher))
@@ -240,7 +240,9 @@ class ApiPart:
             if self.settings.get("console.enabled")
             else None
         )
-        add_file(logging.getLogger("garrison.api"), root / "logs/api.log", OssecFormatter("wazuh-apid"))
+        add_file_handler(
+            logging.getLogger("garrison.api"), root / "logs/api.log", OssecFormatter("wazuh-apid")
+        )
 
     async def run(self, stop: Stop) -> None:
         """Serve until `stop`."""
@@ -252,15 +254,15 @@ class ApiPart:
         )
         if self._console is not None:
             # Start the console first, because the first caller creates the certificate that both share.
-            context = await asyncio.to_thread(self._tls)
+            context = await asyncio.to_thread(self._make_tls_context)
             self._task_set.start(self._console.run(context, stop), name="console")
         try:
             await self.server.run(stop)
         finally:
             await self._task_set.end()
 
-    def _tls(self) -> ssl.SSLContext | None:
-        return tls_context(self._parts.home.root, self.settings, self._clock.now())
+    def _make_tls_context(self) -> ssl.SSLContext | None:
+        return create_tls_context(self._parts.home.root, self.settings, self._clock.now())
 
     def _restart_soon(self) -> None:
         self._task_set.start(self._restart(), name="restart")
@@ -269,7 +271,7 @@ class ApiPart:
         await self._clock.sleep(RESTART_AFTER_S)
         self._deps.restart()
 
-    def _read_with(self, path: str, content: bytes | None) -> Source:
+    def _read_ruleset_with(self, path: str, content: bytes | None) -> Source:
         """The ruleset's source with this content of one file."""
         return with_files(self._deps.read_ruleset(), {path: content})
 

@@ -39,45 +39,46 @@ class StatisticsAnswers:
         self._events, self._alerts = events, alerts
 
     @handler
-    async def _daemon_stats(self, request: ShowDaemonFigures) -> ItemList:
+    async def _get_daemon_stats(self, request: ShowDaemonFigures) -> ItemList:
         at = self._deps.clock.now().strftime(TIME_FORMAT)
         wanted = request.daemons_list or statistics.DAEMONS
-        found = {
-            each["name"]: each for each in statistics.daemon_stats(self._deps.status(), self._started, at)
+        stats_by_daemon = {
+            daemon["name"]: daemon
+            for daemon in statistics.daemon_stats(self._deps.status(), self._started, at)
         }
-        return items_answer([found[name] for name in wanted if name in found])
+        return items_answer([stats_by_daemon[name] for name in wanted if name in stats_by_daemon])
 
     @handler
-    async def _stats(self, request: ShowDayFigures) -> ItemList:
+    async def _get_day_stats(self, request: ShowDayFigures) -> ItemList:
         await self.sample()
         text = request.date
         try:
             day = date.fromisoformat(text) if text else self._deps.clock.now().date()
         except ValueError as error:
             raise Refused(f"'{text}' is no date", 1412) from error
-        found = self._deps.hours.of_day(day)
-        if not found:
+        hours = self._deps.hours.of_day(day)
+        if not hours:
             raise Refused("there are no statistics for that day", 1308)
-        return items_answer(found)
+        return items_answer(hours)
 
     @handler
-    async def _hourly(self, request: ShowHourlyMeans) -> ItemList:
+    async def _get_hourly_means(self, request: ShowHourlyMeans) -> ItemList:
         await self.sample()
         return items_answer([self._deps.hours.hourly()])
 
     @handler
-    async def _weekly(self, request: ShowWeeklyMeans) -> ItemList:
+    async def _get_weekly_means(self, request: ShowWeeklyMeans) -> ItemList:
         await self.sample()
         return items_answer(self._deps.hours.weekly())
 
     @handler
-    async def _analysisd_stats(self, request: ShowAnalysisFigures) -> ItemList:
+    async def _get_analysisd_stats(self, request: ShowAnalysisFigures) -> ItemList:
         return items_answer([statistics.analysisd_stats(self._deps.status())])
 
     @handler
-    async def _remoted_stats(self, request: ShowChannelFigures) -> ItemList:
+    async def _get_remoted_stats(self, request: ShowChannelFigures) -> ItemList:
         return items_answer([statistics.remoted_stats(self._deps.status())])
 
     @handler
-    async def _metrics(self, request: ShowMetrics) -> MetricFigures:
+    async def _get_metrics(self, request: ShowMetrics) -> MetricFigures:
         return await self._deps.figures()

@@ -27,7 +27,7 @@ class ToolAnswers:
         self._application = application
 
     @handler
-    async def _call(self, request: CallApi) -> tuple[int, Any]:
+    async def _call_api(self, request: CallApi) -> tuple[int, Any]:
         path, _, query = request.target.partition("?")
         route = self._application.router.find(path)[0].get(request.method)
         if route and (

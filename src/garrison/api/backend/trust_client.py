@@ -10,7 +10,7 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from garrison.agent.enroll import names_address
+from garrison.agent.enroll import certificate_matches_address
 from garrison.api.rpc import CertificateCheck
 
 NOT_YET_VALID, EXPIRED = 9, 10
@@ -26,20 +26,26 @@ def enrollment_trust(certificate: Path, key: Path, addresses: Sequence[str]) -> 
     """
     try:
         chain = x509.load_pem_x509_certificates(certificate.read_bytes())
-        roots = [each for each in chain if each.issuer == each.subject]
-        trusted = "".join(each.public_bytes(Encoding.PEM).decode() for each in roots)
-        fault = refusal(certificate, key, trusted) if trusted else "authority"
+        roots = [
+            chain_certificate
+            for chain_certificate in chain
+            if chain_certificate.issuer == chain_certificate.subject
+        ]
+        trusted = "".join(
+            chain_certificate.public_bytes(Encoding.PEM).decode() for chain_certificate in roots
+        )
+        fault = find_refusal_reason(certificate, key, trusted) if trusted else "authority"
     except (OSError, ValueError):
         return CertificateCheck(trusted="", named=[], fault="silent")
     shown = chain[0].public_bytes(Encoding.DER)
     return CertificateCheck(
         trusted=trusted,
-        named=[address for address in addresses if names_address(shown, address)],
+        named=[address for address in addresses if certificate_matches_address(shown, address)],
         fault=fault,
     )
 
 
-def refusal(certificate: Path, key: Path, trusted: str) -> str:
+def find_refusal_reason(certificate: Path, key: Path, trusted: str) -> str:
     """The reason why an agent that trusts `trusted` refuses this server; empty when it accepts."""
     here, there = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     here.load_cert_chain(certificate, key)

@@ -75,21 +75,23 @@ def compose_file(
     wanted = (("agent_name", name), ("groups", group), ("server_ca_path", AUTHORITY if trusted else ""))
     text = _COMPOSE.format(
         version=PROTOCOL,
-        host=f"hostname: {_quoted(name)}" if name else "uts: host",
-        password=_quoted(password or ""),
-        servers="\n".join(_SERVER.format(address=_plain(each), port=agent_port) for each in addresses),
+        host=f"hostname: {_quote_yaml(name)}" if name else "uts: host",
+        password=_quote_yaml(password or ""),
+        servers="\n".join(
+            _SERVER.format(address=_escape_xml_for_compose(address), port=agent_port) for address in addresses
+        ),
         enroll_port=enroll_port,
-        more="".join(f"<{tag}>{_plain(value)}</{tag}>" for tag, value in wanted if value),
+        more="".join(f"<{tag}>{_escape_xml_for_compose(value)}</{tag}>" for tag, value in wanted if value),
         trust=_TRUST.format(path=AUTHORITY) if trusted else "",
         authority=_AUTHORITY.format(text=indent(trusted.rstrip(), " " * 6)) if trusted else "",
     )
     return f"(umask 077; cat > {FILE}) <<'END'\n{text}END"
 
 
-def _quoted(value: str) -> str:
+def _quote_yaml(value: str) -> str:
     """A text in double quotes for YAML, which accepts JSON strings. A single `$` would start a variable in compose."""
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f").replace("$", "$$")
 
 
-def _plain(value: str) -> str:
+def _escape_xml_for_compose(value: str) -> str:
     return escape(value, quote=False).replace("$", "$$")

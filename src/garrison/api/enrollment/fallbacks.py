@@ -13,11 +13,13 @@ from garrison.config.sections.checks import is_host
 from garrison.coordination.identity.node_info import NodeInfo
 
 
-def fallbacks(nodes: Sequence[NodeInfo], first: str, port: int) -> tuple[str, ...]:
+def fallback_addresses(nodes: Sequence[NodeInfo], first: str, port: int) -> tuple[str, ...]:
     """The addresses of the nodes that serve agents on `port`, without `first`. `nodes` has the master in front."""
-    found = {plain(node.address): node.address for node in reversed(nodes) if _is_usable(node, port)}
-    found.pop(plain(first), None)
-    return tuple(found.values())
+    addresses = {
+        normalize_address(node.address): node.address for node in reversed(nodes) if _is_usable(node, port)
+    }
+    addresses.pop(normalize_address(first), None)
+    return tuple(addresses.values())
 
 
 def on_other_ports(nodes: Sequence[NodeInfo], port: int) -> list[str]:
@@ -32,7 +34,7 @@ def _is_usable(node: NodeInfo, port: int) -> bool:
     )
 
 
-def plain(address: str) -> str:
+def normalize_address(address: str) -> str:
     """One spelling for each address or name."""
     try:
         return str(ipaddress.ip_address(address))

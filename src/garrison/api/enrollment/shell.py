@@ -9,24 +9,24 @@ _QUOTES = re.compile("['\u2018\u2019\u201a\u201b]")
 """Characters that end a text in single quotes in PowerShell, including typographic quotes."""
 
 
-def posix(value: str) -> str:
+def quote_posix(value: str) -> str:
     """Quote the value as one word for a POSIX shell."""
     return "'" + value.replace("'", "'\"'\"'") + "'"
 
 
-def powershell(value: str) -> str:
+def quote_powershell(value: str) -> str:
     """Quote the value as one string for PowerShell."""
     return "'" + _QUOTES.sub(lambda quote: quote[0] * 2, value) + "'"
 
 
-def program(path: str, line: str) -> str:
+def format_powershell_call(path: str, line: str) -> str:
     """A PowerShell command that runs a program with exactly this command line and waits for it.
 
     PowerShell 5 loses double quotes when it gets the arguments one by one.
     """
-    return f"Start-Process -Wait -FilePath {powershell(path)} -ArgumentList {powershell(line)}"
+    return f"Start-Process -Wait -FilePath {quote_powershell(path)} -ArgumentList {quote_powershell(line)}"
 
 
-def properties(pairs: Sequence[tuple[str, str]]) -> str:
+def format_msi_properties(pairs: Sequence[tuple[str, str]]) -> str:
     """Properties in the format of the command line of `msiexec`."""
     return " ".join(f'{name}="{value.replace(chr(34), chr(34) * 2)}"' for name, value in pairs)

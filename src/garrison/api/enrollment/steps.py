@@ -13,7 +13,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from garrison.api.enrollment import container_steps as container
-from garrison.api.enrollment.shell import posix, powershell, program, properties
+from garrison.api.enrollment.shell import (
+    format_msi_properties,
+    format_powershell_call,
+    quote_posix,
+    quote_powershell,
+)
 from garrison.core.version import PROTOCOL
 
 SYSTEMS = ("deb", "rpm", "macos", "windows", "container")
@@ -72,25 +77,25 @@ class EnrollmentStep:
     text: str
 
 
-def steps(way: str, options: EnrollmentOptions) -> list[EnrollmentStep]:
+def build_steps(way: str, options: EnrollmentOptions) -> list[EnrollmentStep]:
     """The commands in their order."""
     if way == "garrison":
-        return _garrison_agent(options)
+        return _garrison_agent_steps(options)
     shell = "powershell" if options.system == "windows" else "sh"
     if way == "key":
         return [
-            EnrollmentStep("key", shell, _key(options)),
-            EnrollmentStep("start", shell, _start(options.system)),
+            EnrollmentStep("key", shell, _write_key_command(options)),
+            EnrollmentStep("start", shell, _start_command(options.system)),
         ]
     trust = (
-        [EnrollmentStep("trust", shell, _trust(options))]
+        [EnrollmentStep("trust", shell, _write_certificates_command(options))]
         if options.trusted and options.system != "container"
         else []
     )
     return [
-        EnrollmentStep("install", shell, _install(options)),
+        EnrollmentStep("install", shell, _install_command(options)),
         *trust,
-        EnrollmentStep("start", shell, _start(options.system)),
+        EnrollmentStep("start", shell, _start_command(options.system)),
     ]
 
 
@@ -98,16 +103,16 @@ def port_test(options: EnrollmentOptions) -> EnrollmentStep:
     """A command that tests on the host whether it reaches both ports, with tools that every system has."""
     ports = (options.enroll_port, options.agent_port)
     if options.system == "windows":
-        asked = f"Test-NetConnection -ComputerName {powershell(options.address)} -Port $_"
+        asked = f"Test-NetConnection -ComputerName {quote_powershell(options.address)} -Port $_"
         return EnrollmentStep(
             "test",
             "powershell",
             f"{ports[0]}, {ports[1]} | ForEach-Object {{ {asked} }} | Format-Table RemotePort, TcpTestSucceeded",
         )
     if options.system == "macos":
-        asked = f"nc -z -w 3 {posix(options.address)} $port"
+        asked = f"nc -z -w 3 {quote_posix(options.address)} $port"
     else:
-        asked = f"timeout 3 bash -c '</dev/tcp/$0/$1' {posix(options.address)} $port 2> /dev/null"
+        asked = f"timeout 3 bash -c '</dev/tcp/$0/$1' {quote_posix(options.address)} $port 2> /dev/null"
     return EnrollmentStep(
         "test",
         "sh",
@@ -115,26 +120,26 @@ def port_test(options: EnrollmentOptions) -> EnrollmentStep:
     )
 
 
-def _variables(options: EnrollmentOptions) -> list[tuple[str, str]]:
-    found = [("WAZUH_MANAGER", ",".join(options.addresses))]
+def _installer_variables(options: EnrollmentOptions) -> list[tuple[str, str]]:
+    variables = [("WAZUH_MANAGER", ",".join(options.addresses))]
     if options.agent_port != AGENT_PORT:
-        found.append(("WAZUH_MANAGER_PORT", str(options.agent_port)))
+        variables.append(("WAZUH_MANAGER_PORT", str(options.agent_port)))
     if options.enroll_port != ENROLL_PORT:
-        found.append(("WAZUH_REGISTRATION_PORT", str(options.enroll_port)))
+        variables.append(("WAZUH_REGISTRATION_PORT", str(options.enroll_port)))
     if options.password is not None:
-        found.append(("WAZUH_REGISTRATION_PASSWORD", options.password))
+        variables.append(("WAZUH_REGISTRATION_PASSWORD", options.password))
     if options.trusted:
-        found.append(
+        variables.append(
             ("WAZUH_REGISTRATION_CA", AUTHORITY if options.system == "windows" else f"etc/{AUTHORITY}")
         )
     if options.group:
-        found.append(("WAZUH_AGENT_GROUP", options.group))
+        variables.append(("WAZUH_AGENT_GROUP", options.group))
     if options.name:
-        found.append(("WAZUH_AGENT_NAME", options.name))
-    return found
+        variables.append(("WAZUH_AGENT_NAME", options.name))
+    return variables
 
 
-def _install(options: EnrollmentOptions) -> str:
+def _install_command(options: EnrollmentOptions) -> str:
     """Install the package in the current folder, or write the compose file of a container."""
     if options.system == "container":
         return container.compose_file(
@@ -146,13 +151,15 @@ def _install(options: EnrollmentOptions) -> str:
             password=options.password,
             trusted=options.trusted,
         )
-    variables = _variables(options)
+    variables = _installer_variables(options)
     if options.system == "windows":
-        return program("msiexec.exe", f"/i wazuh-agent-{PROTOCOL}-1.msi /q {properties(variables)}")
-    words = [f"{name}={posix(value)}" for name, value in variables]
+        return format_powershell_call(
+            "msiexec.exe", f"/i wazuh-agent-{PROTOCOL}-1.msi /q {format_msi_properties(variables)}"
+        )
+    words = [f"{name}={quote_posix(value)}" for name, value in variables]
     if options.system == "macos":
         # The package reads a file of shell assignments, so each value is quoted for that shell and then for this one.
-        lines = " ".join(map(posix, words))
+        lines = " ".join(map(quote_posix, words))
         return (
             f"printf '%s\\n' {lines} > /tmp/wazuh_envs && sudo installer -pkg ./wazuh-agent-*.pkg -target /"
         )
@@ -160,7 +167,7 @@ def _install(options: EnrollmentOptions) -> str:
     return f"sudo env {' '.join(words)} {install}"
 
 
-def _start(system: str) -> str:
+def _start_command(system: str) -> str:
     """Start or restart the agent."""
     match system:
         case "windows":
@@ -172,46 +179,50 @@ def _start(system: str) -> str:
     return "sudo systemctl daemon-reload && sudo systemctl enable wazuh-agent && sudo systemctl restart wazuh-agent"
 
 
-def _trust(options: EnrollmentOptions) -> str:
+def _write_certificates_command(options: EnrollmentOptions) -> str:
     """Write the certificates to a place that the agent can read, because it does not run as an administrator."""
     if options.system == "windows":
-        path = powershell(f"{WINDOWS_HOME}\\{AUTHORITY}")
-        return f"Set-Content -Encoding ascii -Path {path} -Value {powershell(options.trusted.rstrip())}"
-    return _written(options.trusted, f"{_home(options.system)}/etc/{AUTHORITY}")
+        path = quote_powershell(f"{WINDOWS_HOME}\\{AUTHORITY}")
+        return f"Set-Content -Encoding ascii -Path {path} -Value {quote_powershell(options.trusted.rstrip())}"
+    return _write_file_command(options.trusted, f"{_agent_home(options.system)}/etc/{AUTHORITY}")
 
 
-def _written(text: str, path: str) -> str:
-    text = posix(text.rstrip())
+def _write_file_command(text: str, path: str) -> str:
+    text = quote_posix(text.rstrip())
     return f"printf '%s\\n' {text} | sudo tee {path} > /dev/null && sudo chmod 644 {path}"
 
 
-def _home(system: str) -> str:
+def _agent_home(system: str) -> str:
     return "/Library/Ossec" if system == "macos" else "/var/ossec"
 
 
-def _key(options: EnrollmentOptions) -> str:
+def _write_key_command(options: EnrollmentOptions) -> str:
     if options.system == "windows":
-        keys = powershell(WINDOWS_HOME + r"\client.keys")
-        return f"Set-Content -Encoding ascii -Path {keys} -Value {powershell(options.key)}"
+        keys = quote_powershell(WINDOWS_HOME + r"\client.keys")
+        return f"Set-Content -Encoding ascii -Path {keys} -Value {quote_powershell(options.key)}"
     if options.system == "container":
         keys = f"sudo docker compose exec -T agent tee {container.KEYS} > /dev/null"
-        return f"printf '%s\\n' {posix(options.key)} | {keys}"
+        return f"printf '%s\\n' {quote_posix(options.key)} | {keys}"
     return (
-        f"printf '%s\\n' {posix(options.key)} | sudo tee {_home(options.system)}/etc/client.keys > /dev/null"
+        f"printf '%s\\n' {quote_posix(options.key)} | sudo tee "
+        f"{_agent_home(options.system)}/etc/client.keys > /dev/null"
     )
 
 
-def _garrison_agent(options: EnrollmentOptions) -> list[EnrollmentStep]:
+def _garrison_agent_steps(options: EnrollmentOptions) -> list[EnrollmentStep]:
     """The commands of docs/install.md. The service enrolls at its first start, and starts at each boot."""
     words = ["sudo garrison init agent --home", OWN_HOME]
-    words += [f"--manager {posix(_host_port(address, options.agent_port))}" for address in options.addresses]
+    words += [
+        f"--manager {quote_posix(_format_host_port(address, options.agent_port))}"
+        for address in options.addresses
+    ]
     words += [f"--enroll-port {options.enroll_port}"] if options.enroll_port != ENROLL_PORT else []
-    words += [f"--name={posix(options.name)}"] if options.name else []
-    words += [f"--group={posix(options.group)}"] if options.group else []
+    words += [f"--name={quote_posix(options.name)}"] if options.name else []
+    words += [f"--group={quote_posix(options.group)}"] if options.group else []
     words += [f"--manager-ca etc/{AUTHORITY}"] if options.trusted else []
     if options.password is not None:  # other users of the host can read the arguments of a program
-        words = [f"printf '%s\\n' {posix(options.password)} |", *words, "--password-file -"]
-    trust = _written(options.trusted, f"{OWN_HOME}/etc/{AUTHORITY}")
+        words = [f"printf '%s\\n' {quote_posix(options.password)} |", *words, "--password-file -"]
+    trust = _write_file_command(options.trusted, f"{OWN_HOME}/etc/{AUTHORITY}")
     return [
         EnrollmentStep("install", "sh", " &&\n".join(_OWN_INSTALL[options.system])),
         EnrollmentStep("enroll", "sh", " ".join(words)),
@@ -220,5 +231,5 @@ def _garrison_agent(options: EnrollmentOptions) -> list[EnrollmentStep]:
     ]
 
 
-def _host_port(address: str, port: int) -> str:
+def _format_host_port(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"

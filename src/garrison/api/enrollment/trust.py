@@ -12,7 +12,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from garrison.api.enrollment.fallbacks import plain
+from garrison.api.enrollment.fallbacks import normalize_address
 from garrison.api.rpc import CertificateCheck
 from garrison.coordination.identity.node_info import NodeInfo
 
@@ -50,27 +50,31 @@ class EnrollmentTrust:
         return REASONS[self.reason].format(node=self.node, address=self.address)
 
 
-def trust(
+def collect_trusted_certificates(
     nodes: Sequence[NodeInfo], addresses: Sequence[str], answers: Mapping[str, CertificateCheck]
 ) -> EnrollmentTrust:
     """The certificates for agents that may enroll at any of `addresses`. `answers` are by node."""
-    found: dict[str, None] = {}
+    certificates: dict[str, None] = {}
     for address in addresses:
         for node in _possible_nodes(nodes, address):
-            trusted, reason = _read(answers.get(node.name), address)
+            trusted, reason = _read_certificates(answers.get(node.name), address)
             if reason:
                 return EnrollmentTrust(reason=reason, node=node.name, address=address)
-            found |= dict.fromkeys(_ONE.findall(trusted))
-    return EnrollmentTrust(certificates="".join(found)) if found else EnrollmentTrust(reason="nobody")
+            certificates |= dict.fromkeys(_ONE.findall(trusted))
+    return (
+        EnrollmentTrust(certificates="".join(certificates))
+        if certificates
+        else EnrollmentTrust(reason="nobody")
+    )
 
 
 def _possible_nodes(nodes: Sequence[NodeInfo], address: str) -> list[NodeInfo]:
     """The nodes that may answer an agent that enrolls at the address."""
-    owners = [node for node in nodes if plain(node.address) == plain(address)]
+    owners = [node for node in nodes if normalize_address(node.address) == normalize_address(address)]
     return [node for node in owners or nodes if node.can_enroll]
 
 
-def _read(answer: CertificateCheck | None, address: str) -> tuple[str, str]:
+def _read_certificates(answer: CertificateCheck | None, address: str) -> tuple[str, str]:
     """The certificates in a node's answer, and the reason why agents would refuse the node; empty when they accept
     it."""
     if answer is None:

@@ -7,9 +7,9 @@ from dataclasses import asdict
 from typing import Any
 
 from garrison.api.agents.views import require_key_access, required_row, visible_agents
-from garrison.api.enrollment.fallbacks import fallbacks, on_other_ports
-from garrison.api.enrollment.steps import EnrollmentOptions, EnrollmentStep, port_test, steps
-from garrison.api.enrollment.trust import EnrollmentTrust, trust
+from garrison.api.enrollment.fallbacks import fallback_addresses, on_other_ports
+from garrison.api.enrollment.steps import EnrollmentOptions, EnrollmentStep, build_steps, port_test
+from garrison.api.enrollment.trust import EnrollmentTrust, collect_trusted_certificates
 from garrison.api.http import envelope
 from garrison.api.http.envelope import result_texts
 from garrison.api.http.errors import failure
@@ -18,7 +18,7 @@ from garrison.api.nodes.cluster_views import require_on_all_nodes
 from garrison.api.ports import Api
 from garrison.api.rpc import CheckCertificate, EnrollmentAccess, ReachAddress, ShowEnrollment
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.core.rpc import plain
+from garrison.core.rpc import to_json_values
 from garrison.registry.model import Agent
 
 Answer = dict[str, Any]
@@ -30,25 +30,27 @@ HIDDEN_PASSWORD, HIDDEN_KEY = "PASSWORD", "KEY"
 """Placeholders in the commands until the caller asks for the secret itself."""
 
 
-async def commands(call: Call, api: Api) -> Answer:
+async def get_enrollment_commands(call: Call, api: Api) -> Answer:
     """The commands for one host. They contain secrets only with `reveal`, which the journal records."""
     call.rights.require("agent:create")
     body, way = call.body, call.body.get("way", "package")
     _check_options(body, way, api)
     reveals = bool(body.get("reveal"))
     known = await api.cluster.ask(api.cluster.name, ShowEnrollment(reveals))
-    password = _password(body, known, reveals) if way != "key" else None
+    password = _choose_password(body, known, reveals) if way != "key" else None
     nodes = _fallback_nodes(call, api, is_wanted=bool(body.get("fallbacks")))
-    others = fallbacks(nodes, body["address"], known.agent_port)
+    others = fallback_addresses(nodes, body["address"], known.agent_port)
     options = EnrollmentOptions(
         system=body["os"],
         address=body["address"],
         fallbacks=others,
-        trusted=await _certificates(api, (body["address"], *others)) if body.get("verify_manager") else "",
+        trusted=await _require_certificates(api, (body["address"], *others))
+        if body.get("verify_manager")
+        else "",
         group=body.get("group", ""),
         name=body.get("name", ""),
         password=password,
-        key=_key(call, api, reveals) if way == "key" else "",
+        key=_agent_key_line(call, api, reveals) if way == "key" else "",
         agent_port=known.agent_port,
         enroll_port=known.enroll_port,
     )
@@ -58,8 +60,8 @@ async def commands(call: Call, api: Api) -> Answer:
         await api.cluster.note("secret shown", about, call.who)
     return envelope.data_result(
         {
-            "test": _item(port_test(options)),
-            "steps": [_item(each) for each in steps(way, options)],
+            "test": _step_object(port_test(options)),
+            "steps": [_step_object(step) for step in build_steps(way, options)],
             "addresses": list(options.addresses),
             "left_out": on_other_ports(nodes, known.agent_port),
             "hidden": [secret] if secret and not reveals else [],
@@ -77,7 +79,7 @@ def _check_options(body: Mapping[str, Any], way: str, api: Api) -> None:
         raise failure(1710)
 
 
-def _password(body: Mapping[str, Any], known: EnrollmentAccess, reveals: bool) -> str | None:
+def _choose_password(body: Mapping[str, Any], known: EnrollmentAccess, reveals: bool) -> str | None:
     """The enrollment password in the commands; None when agents need none."""
     if not body.get("password", known.needs_password):
         return None
@@ -97,36 +99,36 @@ def _fallback_nodes(call: Call, api: Api, *, is_wanted: bool) -> Sequence[NodeIn
     return api.cluster.nodes()
 
 
-async def _certificates(api: Api, addresses: Sequence[str]) -> str:
+async def _require_certificates(api: Api, addresses: Sequence[str]) -> str:
     """The certificates for the agent to trust, as PEM. Error 1000 gives the reason why agents could not enroll with
     them."""
-    found = await _trust(api, addresses)
-    if found.reason:
-        raise failure(1000, f"verify_manager: {found.reason_text()}", status=400)
-    return found.certificates
+    cluster_trust = await _fetch_trust(api, addresses)
+    if cluster_trust.reason:
+        raise failure(1000, f"verify_manager: {cluster_trust.reason_text()}", status=400)
+    return cluster_trust.certificates
 
 
-async def _trust(api: Api, addresses: Sequence[str]) -> EnrollmentTrust:
+async def _fetch_trust(api: Api, addresses: Sequence[str]) -> EnrollmentTrust:
     nodes = api.cluster.nodes()
     asked = [node.name for node in nodes if node.can_enroll]
     answers, _ = await api.cluster.call_all(asked, CheckCertificate(addresses))
-    return trust(nodes, addresses, answers)
+    return collect_trusted_certificates(nodes, addresses, answers)
 
 
-async def trusted(call: Call, api: Api) -> Answer:
+async def get_trusted_certificates(call: Call, api: Api) -> Answer:
     """The certificates by which agents recognize this cluster, or the reason why there are none."""
     call.rights.require("agent:create")
     known = await api.cluster.ask(api.cluster.name, ShowEnrollment())
     nodes = _fallback_nodes(call, api, is_wanted=call["fallbacks"])
-    addresses = (call["address"], *fallbacks(nodes, call["address"], known.agent_port))
-    return envelope.data_result(asdict(await _trust(api, addresses)))
+    addresses = (call["address"], *fallback_addresses(nodes, call["address"], known.agent_port))
+    return envelope.data_result(asdict(await _fetch_trust(api, addresses)))
 
 
-def _item(step: EnrollmentStep) -> Answer:
+def _step_object(step: EnrollmentStep) -> Answer:
     return {"what": step.what, "shell": step.shell, "text": step.text}
 
 
-def _key(call: Call, api: Api, reveals: bool) -> str:
+def _agent_key_line(call: Call, api: Api, reveals: bool) -> str:
     """The agent's line of client.keys, or its placeholder."""
     if "agent_id" not in call.body:
         raise failure(1307, "agent_id: the id of the agent is missing")
@@ -136,23 +138,25 @@ def _key(call: Call, api: Api, reveals: bool) -> str:
     return agent.entry.line() if reveals else HIDDEN_KEY
 
 
-async def reach(call: Call, api: Api) -> Answer:
+async def check_address_reachable(call: Call, api: Api) -> Answer:
     """Test whether this node reaches an address on the ports for agents."""
     call.rights.require("agent:create")
-    return envelope.data_result(plain(await api.cluster.ask(api.cluster.name, ReachAddress(call["address"]))))
+    return envelope.data_result(
+        to_json_values(await api.cluster.ask(api.cluster.name, ReachAddress(call["address"])))
+    )
 
 
-async def recent(call: Call, api: Api) -> Answer:
+async def list_recent_agents(call: Call, api: Api) -> Answer:
     """The latest registered agents, the newest first."""
 
     def found() -> list[Answer]:
         newest = visible_agents(call, api).by("dateAdd", is_down=True)[:MAX_RECENT]
-        return [_recent(row.agent, api) for row in newest]
+        return [_recent_agent_object(row.agent, api) for row in newest]
 
     return envelope.list_result(await api.thread_pool(found), None, result_texts("agents", "were returned"))
 
 
-def _recent(agent: Agent, api: Api) -> Answer:
+def _recent_agent_object(agent: Agent, api: Api) -> Answer:
     status = api.agents.status(agent.id)
     return {
         "id": agent.id,

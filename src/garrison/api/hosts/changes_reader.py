@@ -11,9 +11,16 @@ from garrison.api.hosts.past import HostState
 from garrison.api.http import formats
 from garrison.api.http.errors import failure
 from garrison.core.rpc import Document
-from garrison.hosts.queries.changes import RowVersion, differences, timeline
+from garrison.hosts.queries.changes import RowVersion, build_timeline, diff_rows
 from garrison.hosts.queries.kinds import SINCE, HostKind, is_shared
-from garrison.hosts.queries.rows import RowSpan, SelectedRows, item_of, item_sql, require_retained, valid_at
+from garrison.hosts.queries.rows import (
+    RowSpan,
+    SelectedRows,
+    build_item,
+    item_sql,
+    require_retained,
+    valid_at,
+)
 from garrison.hosts.queries.selection import RowSelection
 from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import SECOND
@@ -22,34 +29,36 @@ MAX_COMPARED_ROWS = 20_000
 """Rows of one kind on each side."""
 
 
-def _rows(hosts: HostReader, kind: HostKind, agent: int, as_of: int | None) -> SelectedRows:
+def _select_rows(hosts: HostReader, kind: HostKind, agent: int, as_of: int | None) -> SelectedRows:
     selection = RowSelection(kind.with_fields(since=SINCE), [agent], as_of)
     if kind.name == "ports":
         selection.require_listening()
     return SelectedRows(hosts, selection)
 
 
-def _versions(rows: SelectedRows, span: RowSpan, newest: str = "r.since") -> list[RowVersion]:
+def _fetch_versions(rows: SelectedRows, span: RowSpan, newest: str = "r.since") -> list[RowVersion]:
     fields = rows.kind.fields
     item = f"json_array(r.key, r.since, r.until, {item_sql(fields)}) AS item, {newest} AS moment"
-    found = rows.fetch(f"{rows.select(item, span)} ORDER BY moment DESC LIMIT {MAX_COMPARED_ROWS}")
-    return [RowVersion(key, since, until, item_of(fields, values)) for key, since, until, values in found]
+    records = rows.fetch(f"{rows.select(item, span)} ORDER BY moment DESC LIMIT {MAX_COMPARED_ROWS}")
+    return [
+        RowVersion(key, since, until, build_item(fields, values)) for key, since, until, values in records
+    ]
 
 
-def _all_versions(rows: SelectedRows, span: RowSpan) -> list[RowVersion]:
-    if len(found := _versions(rows, span)) == MAX_COMPARED_ROWS:
+def _fetch_all_versions(rows: SelectedRows, span: RowSpan) -> list[RowVersion]:
+    if len(versions := _fetch_versions(rows, span)) == MAX_COMPARED_ROWS:
         raise failure(
             1405,
             f"at least {MAX_COMPARED_ROWS} {rows.kind.name} differ; choose other kinds or a shorter time",
         )
-    return found
+    return versions
 
 
-def _began(after: int) -> str:
+def _began_after_sql(after: int) -> str:
     return f"r.since > {after:d} AND r.since <= :at AND NOT r.is_initial"
 
 
-def _ended(after: int) -> str:
+def _ended_after_sql(after: int) -> str:
     return f"r.until > {after:d} AND r.until <= :at"
 
 
@@ -57,17 +66,21 @@ def host_changes(
     hosts: HostReader, kinds: Sequence[HostKind], agent: int, after: int, until: int | None
 ) -> tuple[list[Document], bool]:
     """Return the changes in a time span, newest first, and False when older ones are missing. Error 1412."""
-    found, start = list[tuple[int, Document]](), max(after, hosts.kept_since)
+    timed_changes, start = list[tuple[int, Document]](), max(after, hosts.kept_since)
     for kind in kinds:
-        rows = _rows(hosts, kind, agent, until)
-        ended = _versions(rows, RowSpan("", _ended(start)), "r.until")
-        began = _versions(rows, RowSpan(_began(start), f"{_began(start)} AND r.until > {start:d}"))
+        rows = _select_rows(hosts, kind, agent, until)
+        ended = _fetch_versions(rows, RowSpan("", _ended_after_sql(start)), "r.until")
+        began = _fetch_versions(
+            rows, RowSpan(_began_after_sql(start), f"{_began_after_sql(start)} AND r.until > {start:d}")
+        )
         last = slice(MAX_COMPARED_ROWS - 1, None)
         start = max([start, *(row.until for row in ended[last]), *(row.since for row in began[last])])
-        found += timeline(kind, ended, began)
-    found.sort(key=lambda each: each[0], reverse=True)
+        timed_changes += build_timeline(kind, ended, began)
+    timed_changes.sort(key=lambda each: each[0], reverse=True)
     changes = [
-        {"time": formats.moment(moment // SECOND)} | change for moment, change in found if moment > start
+        {"time": formats.format_timestamp(moment // SECOND)} | change
+        for moment, change in timed_changes
+        if moment > start
     ]
     return changes, start == after
 
@@ -77,13 +90,15 @@ def time_differences(
 ) -> list[Document]:
     """Return the differences of a host between two moments. Errors 1405, 1412."""
     require_retained(hosts, after)
-    rows = _rows(hosts, kind, agent, until)
-    ended = RowSpan("", f"{_ended(after)} AND (r.since <= {after:d} OR r.is_initial)")
-    began = RowSpan(_began(after), f"{_began(after)} AND r.until > :at")
-    return differences(kind, _all_versions(rows, ended), _all_versions(rows, began), is_one_host=True)
+    rows = _select_rows(hosts, kind, agent, until)
+    ended = RowSpan("", f"{_ended_after_sql(after)} AND (r.since <= {after:d} OR r.is_initial)")
+    began = RowSpan(_began_after_sql(after), f"{_began_after_sql(after)} AND r.until > :at")
+    return diff_rows(
+        kind, _fetch_all_versions(rows, ended), _fetch_all_versions(rows, began), is_one_host=True
+    )
 
 
-def _differing(rows: SelectedRows, peer: HostState) -> list[RowVersion]:
+def _fetch_differing_rows(rows: SelectedRows, peer: HostState) -> list[RowVersion]:
     """Return the rows, without those whose content the peer has too if that makes them equal."""
     span = rows.span
     if all(is_shared(rows.kind.fields[name].sql) for name in rows.kind.identity):
@@ -92,18 +107,21 @@ def _differing(rows: SelectedRows, peer: HostState) -> list[RowVersion]:
             for side, times in valid_at(peer.as_of).sides()
         )
         span = span.where(f"r.content NOT IN ({common})")
-    return _all_versions(rows, span)
+    return _fetch_all_versions(rows, span)
 
 
 def host_differences(hosts: HostReader, kind: HostKind, one: HostState, other: HostState) -> list[Document]:
     """Return the differences from one host to another. Errors 1405, 1412."""
-    sides = (_differing(_rows(hosts, kind, *own), peer) for own, peer in ((one, other), (other, one)))
-    return differences(kind, *sides, is_one_host=False)
+    sides = (
+        _fetch_differing_rows(_select_rows(hosts, kind, *own), peer)
+        for own, peer in ((one, other), (other, one))
+    )
+    return diff_rows(kind, *sides, is_one_host=False)
 
 
-def _scanned(hosts: HostReader, kind: HostKind, agent: int) -> int | None:
+def _first_scan_time(hosts: HostReader, kind: HostKind, agent: int) -> int | None:
     """Return the moment of the last row of an agent's first scan; None without such rows."""
-    rows = _rows(hosts, kind, agent, None)
+    rows = _select_rows(hosts, kind, agent, None)
     moment = rows.one(
         f"SELECT max(since) FROM ({rows.select('r.since', RowSpan('r.is_initial', 'r.is_initial'))})"
     )
@@ -117,7 +135,7 @@ def enrollment_differences(
     one, other = (
         state
         if state.as_of is None
-        else HostState(state.agent, max(state.as_of, _scanned(hosts, kind, state.agent) or 0))
+        else HostState(state.agent, max(state.as_of, _first_scan_time(hosts, kind, state.agent) or 0))
         for state in (before, after)
     )
     return host_differences(hosts, kind, one, other)
@@ -129,11 +147,12 @@ def enrollment_changes(
     """Return the changes that the first scan of a host's new id `agent` shows, if it lies in the time span."""
     changes = list[Document]()
     for kind in kinds:
-        moment = _scanned(hosts, kind, agent)
+        moment = _first_scan_time(hosts, kind, agent)
         is_known = any(hosts.first_report(table, before.agent) is not None for table in kind.tables)
         if is_known and moment and after < moment <= (moment if until is None else until):
-            time = {"time": formats.moment(moment // SECOND)}
+            time = {"time": formats.format_timestamp(moment // SECOND)}
             changes += [
-                time | each for each in host_differences(hosts, kind, before, HostState(agent, moment))
+                time | difference
+                for difference in host_differences(hosts, kind, before, HostState(agent, moment))
             ]
     return sorted(changes, key=lambda change: change["time"], reverse=True)

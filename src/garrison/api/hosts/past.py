@@ -58,7 +58,7 @@ class HostPast:
         """Oldest first."""
         self.enrollments.append(HostEnrollment(agent_number(own.id), END_OF_TIME))
 
-    def _first_report(self, kind: HostKind, agent: int) -> int | None:
+    def _find_first_report_time(self, kind: HostKind, agent: int) -> int | None:
         moments = (self._hosts.first_report(table, agent) for table in kind.tables)
         known = [moment for moment in moments if moment is not None]
         return min(filter(None, known), default=0) if known else None
@@ -69,22 +69,26 @@ class HostPast:
         if as_of is None or not former:
             return HostState(own.agent, as_of)
         reporting = [
-            (each, first) for each in self.enrollments if (first := self._first_report(kind, each.agent))
+            (enrollment, first)
+            for enrollment in self.enrollments
+            if (first := self._find_first_report_time(kind, enrollment.agent))
         ]
-        begun = [each for each, first in reporting if first <= as_of]
+        begun = [enrollment for enrollment, first in reporting if first <= as_of]
         agent, last = begun[-1] if begun else reporting[0][0] if reporting else own
         return HostState(agent, min(as_of, last))
 
     def unknown(self, kinds: Sequence[HostKind], as_of: int | None) -> list[HostKind]:
         """Return the kinds that the host had not reported by a moment."""
-        firsts = ((kind, self._first_report(kind, self.state(kind, as_of).agent)) for kind in kinds)
+        firsts = ((kind, self._find_first_report_time(kind, self.state(kind, as_of).agent)) for kind in kinds)
         return [kind for kind, first in firsts if first is None or (as_of is not None and first > as_of)]
 
     def gaps(self, kinds: Sequence[HostKind], start: int | None, end: int | None) -> Iterator[Document]:
         """Yield the reasons why an answer about these known kinds is partial. `start` is None if the caller gave none."""
         if start is not None and (later := self.unknown(kinds, start)):
-            first = min(self._first_report(kind, self.state(kind, start).agent) or 0 for kind in later)
-            yield self.gap("starts_later", later) | {"since": formats.moment(first // SECOND)}
+            first = min(
+                self._find_first_report_time(kind, self.state(kind, start).agent) or 0 for kind in later
+            )
+            yield self.gap("starts_later", later) | {"since": formats.format_timestamp(first // SECOND)}
         syncs = self._hosts.running_syncs([self.enrollments[-1].agent])
         tables = {sync.table for sync in syncs if end is None or sync.began <= end}
         if running := [kind for kind in kinds if tables.intersection(kind.tables)]:

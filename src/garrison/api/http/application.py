@@ -18,26 +18,26 @@ from garrison.access.model import User
 from garrison.access.rights import Policy, Rights
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
-from garrison.api.http.errors import ApiError, failure, malformed, translated
-from garrison.api.http.parameters import parsed_path, parsed_query
+from garrison.api.http.errors import ApiError, failure, malformed_request_error, to_api_error
+from garrison.api.http.parameters import parse_path_parameters, parse_query_parameters
 from garrison.api.http.request import (
     RequestHead,
-    basic_credentials,
-    bearer_token,
-    body_of,
-    for_browsers,
+    decode_body,
     is_loopback,
-    query_pairs,
+    parse_basic_credentials,
+    parse_bearer_token,
+    parse_query_pairs,
+    remove_challenge_for_browsers,
 )
-from garrison.api.http.routes import JSON, Call, Route, Router, path_texts
+from garrison.api.http.routes import JSON, Call, Route, Router, extract_path_values
 from garrison.api.nodes import metrics
 from garrison.api.ports import Api
 from garrison.api.rpc import ShowMetrics
 from garrison.api.security.accounts import Caller
-from garrison.api.security.declared_rights import answering_node, require_declared_rights
+from garrison.api.security.declared_rights import find_answering_node, require_declared_rights
 from garrison.core.errors import GarrisonError
 from garrison.core.limits.rate import WindowLimit
-from garrison.filesync.precondition import wanted_by
+from garrison.filesync.precondition import parse_precondition
 from garrison.web.request import PeerLeft
 
 log = logging.getLogger(__name__)
@@ -95,59 +95,63 @@ class Application:
         began = self.api.clock.monotonic()
         is_pretty = "pretty=true" in head.query.lower()
         try:
-            reply = await self._answered(head, read_body, caller)
+            reply = await self._process_request(head, read_body, caller)
         except GarrisonError as error:
-            reply = envelope.problem(for_browsers(translated(error), head), is_pretty=is_pretty)
+            reply = envelope.encode_error_response(
+                remove_challenge_for_browsers(to_api_error(error), head), is_pretty=is_pretty
+            )
         except (asyncio.CancelledError, PeerLeft):
             raise
         except Exception:
             log.exception("A call of the API failed: %s", head.method)
-            reply = envelope.problem(failure(1000), is_pretty=is_pretty)
+            reply = envelope.encode_error_response(failure(1000), is_pretty=is_pretty)
         self.counters.note(reply.status, self.api.clock.monotonic() - began)
         return reply
 
-    async def _answered(self, head: RequestHead, read_body: ReadBody, caller: Caller | None) -> ApiReply:
-        found, parts = self._route(head)
+    async def _process_request(
+        self, head: RequestHead, read_body: ReadBody, caller: Caller | None
+    ) -> ApiReply:
+        route, parts = self._find_route(head)
         if head.headers.get("expect", "100-continue").lower() != "100-continue":
             raise ApiError(417, "the Expect header supports only 100-continue")
-        if found.path in (LOG_IN, RUN_AS) and head.method != "DELETE":
-            return await self._log_in(found, head, read_body)
-        caller = caller or await self._caller(found, head)
+        if route.path in (LOG_IN, RUN_AS) and head.method != "DELETE":
+            return await self._log_in(route, head, read_body)
+        caller = caller or await self._authenticate_caller(route, head)
         if head.is_counted:
-            self._count(f"{head.address} {caller.user.name}")
-        call = await self._checked_call(found, parts, head, caller, read_body)
+            self._enforce_rate_limit(f"{head.address} {caller.user.name}")
+        call = await self._validate_call(route, parts, head, caller, read_body)
         try:
-            require_declared_rights(call, self.api, found)
-            return await self._run(found, call)
+            require_declared_rights(call, self.api, route)
+            return await self._run(route, call)
         except GarrisonError as error:
-            fault = translated(error)
+            fault = to_api_error(error)
             if fault.code:
-                fault.node = answering_node(call, self.api, found)
+                fault.node = find_answering_node(call, self.api, route)
             raise fault from (None if fault is error else error)
 
-    async def _caller(self, found: Route, head: RequestHead) -> Caller:
+    async def _authenticate_caller(self, found: Route, head: RequestHead) -> Caller:
         """The authenticated caller. Metrics and health need no token from this host, and accept HTTP Basic from
         others."""
         if found.is_open_locally and "authorization" not in head.headers and is_loopback(head.address):
             return COLLECTOR
         is_basic = head.headers.get("authorization", "").lower().startswith("basic ")
         if is_basic and (found.is_open_locally or found.takes_basic):
-            name, password = basic_credentials(head)
-            return await self.api.accounts.checked_caller(name, password, head.address)
-        return await self.api.accounts.caller(bearer_token(head))
+            name, password = parse_basic_credentials(head)
+            return await self.api.accounts.authenticate_caller(name, password, head.address)
+        return await self.api.accounts.caller(parse_bearer_token(head))
 
-    def _route(self, head: RequestHead) -> tuple[Route, list[str]]:
+    def _find_route(self, head: RequestHead) -> tuple[Route, list[str]]:
         routes, parts = self.router.find(head.path)
         if not routes:
             raise ApiError(404, "there is no such path", title="Not Found")
-        found = routes.get(head.method)
-        if found is None:
+        route = routes.get(head.method)
+        if route is None:
             raise ApiError(405, "that path has no such method", headers={"Allow": ", ".join(sorted(routes))})
-        if found.is_experimental and not self.api.settings.get("experimental_features"):
+        if route.is_experimental and not self.api.settings.get("experimental_features"):
             raise failure(1122)
-        return found, parts
+        return route, parts
 
-    def _count(self, client: str) -> None:
+    def _enforce_rate_limit(self, client: str) -> None:
         now = self.api.clock.monotonic()
         wait_s = self._client_limit.take(client, now)
         if not wait_s and (wait_s := self._total_limit.take("", now)):
@@ -155,20 +159,20 @@ class Application:
         if wait_s:
             raise failure(6001, Retry_After=str(int(wait_s) + 1))
 
-    async def _checked_call(
+    async def _validate_call(
         self, found: Route, parts: list[str], head: RequestHead, caller: Caller, read_body: ReadBody
     ) -> Call:
-        content = await read_body(self._max_bytes(found))
+        content = await read_body(self._get_max_body_bytes(found))
         values = {
-            **parsed_path(found.path_values, path_texts(found, parts)),
-            **parsed_query(found.declared(), query_pairs(head.query), self._lenient),
+            **parse_path_parameters(found.path_values, extract_path_values(found, parts)),
+            **parse_query_parameters(found.declared(), parse_query_pairs(head.query), self._lenient),
         }
         token = head.headers.get("authorization", "").partition(" ")[2].strip()
-        body = body_of(found, head, content)
-        wanted = _precondition(head) if found.is_conditional else ()
+        body = decode_body(found, head, content)
+        wanted = _parse_precondition(head) if found.is_conditional else ()
         return Call(values, body, caller, self.api.clock.now(), head.address, token, wanted)
 
-    def _max_bytes(self, found: Route) -> int:
+    def _get_max_body_bytes(self, found: Route) -> int:
         if found.body is None:
             return MAX_STRAY_BYTES
         if found.body.max_bytes:
@@ -179,10 +183,10 @@ class Application:
 
     async def _run(self, found: Route, call: Call) -> ApiReply:
         if found.handler is None:
-            return await self._metrics(call)
+            return await self._serve_metrics(call)
         try:
             async with asyncio.timeout(
-                found.limit_s(call, self.api.settings.get("intervals.request_timeout"))
+                found.timeout_s(call, self.api.settings.get("intervals.request_timeout"))
             ):
                 result = await found.handler(call, self.api)
         except TimeoutError:
@@ -190,19 +194,19 @@ class Application:
         if isinstance(result, ApiReply):
             return result
         if found.method != "GET" and found.path.startswith("/security/") and result.get("error") != 1:
-            await self.api.cluster.note("API security changed", _described(found, call), call.who)
+            await self.api.cluster.note("API security changed", _describe_call(found, call), call.who)
         is_pretty = bool(call.values.get("pretty"))
-        if _size(result) > MAX_ENCODED_HERE:
+        if _count_affected_items(result) > MAX_ENCODED_HERE:
             reply = await self.api.thread_pool(
-                lambda: envelope.answer(result, status=found.status, is_pretty=is_pretty)
+                lambda: envelope.encode_response(result, status=found.status, is_pretty=is_pretty)
             )
         else:
-            reply = envelope.answer(result, status=found.status, is_pretty=is_pretty)
+            reply = envelope.encode_response(result, status=found.status, is_pretty=is_pretty)
         if found.is_deprecated:
             return ApiReply(reply.status, reply.body, reply.content_type, (("Deprecated", "true"),))
         return reply
 
-    async def _metrics(self, call: Call) -> ApiReply:
+    async def _serve_metrics(self, call: Call) -> ApiReply:
         """The metrics of this node and of its API."""
         call.rights.require("manager:read")
         report = await self.api.cluster.ask(self.api.cluster.name, ShowMetrics())
@@ -218,15 +222,19 @@ class Application:
         return ApiReply(200, text, metrics.CONTENT_TYPE)
 
     async def _log_in(self, found: Route, head: RequestHead, read_body: ReadBody) -> ApiReply:
-        name, password = basic_credentials(head)
-        self._count(head.address)
-        content = await _context_body(read_body) if found.path == RUN_AS else await read_body(MAX_STRAY_BYTES)
-        values = parsed_query(found.query, query_pairs(head.query), self._lenient)
+        name, password = parse_basic_credentials(head)
+        self._enforce_rate_limit(head.address)
+        content = (
+            await _read_context_body(read_body) if found.path == RUN_AS else await read_body(MAX_STRAY_BYTES)
+        )
+        values = parse_query_parameters(found.query, parse_query_pairs(head.query), self._lenient)
         given = None
         if found.path == RUN_AS:
-            given = body_of(found, head, content)
+            given = decode_body(found, head, content)
             if not is_context(given):
-                raise malformed("the authorization context is not an object, too deep or too large")
+                raise malformed_request_error(
+                    "the authorization context is not an object, too deep or too large"
+                )
         token = await self.api.accounts.log_in(name, password, head.address, given)
         more = (
             (("Deprecated", "true"), ("Link", f'<{LOG_IN}>; rel="successor-version"'))
@@ -238,19 +246,23 @@ class Application:
         return ApiReply(200, envelope.encode(envelope.data_result({"token": token})), headers=more)
 
 
-def _precondition(head: RequestHead) -> tuple[str, ...]:
+def _parse_precondition(head: RequestHead) -> tuple[str, ...]:
     try:
-        return wanted_by(head.headers)
+        return parse_precondition(head.headers)
     except ValueError as error:
-        raise malformed(str(error)) from error
+        raise malformed_request_error(str(error)) from error
 
 
-def _described(found: Route, call: Call) -> str:
+def _describe_call(found: Route, call: Call) -> str:
     """The operation with its parameters for the journal. Other members of a body are left out, because they may be
     passwords."""
     path = re.sub(r"\{(\w+)\}", lambda part: str(call.values[part.group(1)]), found.path)
-    names = [each.name for each in found.query if call.values.get(each.name) not in (None, (), each.default)]
-    given = [f"{name}={_plain(call.values[name])}" for name in names]
+    names = [
+        parameter.name
+        for parameter in found.query
+        if call.values.get(parameter.name) not in (None, (), parameter.default)
+    ]
+    given = [f"{name}={_format_value(call.values[name])}" for name in names]
     body = call.body if isinstance(call.body, dict) else {}
     return " ".join(
         [
@@ -262,14 +274,14 @@ def _described(found: Route, call: Call) -> str:
     )
 
 
-def _plain(value: Any) -> str:
+def _format_value(value: Any) -> str:
     return ",".join(map(str, value)) if isinstance(value, tuple) else str(value)
 
 
-def _size(result: dict[str, Any]) -> int:
+def _count_affected_items(result: dict[str, Any]) -> int:
     data = result.get("data")
-    found = data.get("affected_items") if isinstance(data, dict) else None
-    return len(found) if isinstance(found, list) else 0
+    affected_items = data.get("affected_items") if isinstance(data, dict) else None
+    return len(affected_items) if isinstance(affected_items, list) else 0
 
 
 COLLECTOR = Caller(
@@ -283,7 +295,7 @@ COLLECTOR = Caller(
 """The caller that reads metrics and health on the node's own host without a token."""
 
 
-async def _context_body(read_body: ReadBody) -> bytes:
+async def _read_context_body(read_body: ReadBody) -> bytes:
     try:
         return await read_body(MAX_CONTEXT_BYTES)
     except ApiError as error:

@@ -187,7 +187,7 @@ class ErrorCode:
     text: str
 
 
-def _read() -> dict[int, ErrorCode]:
+def _parse_code_table() -> dict[int, ErrorCode]:
     codes = {}
     for line in _TABLE.strip().splitlines():
         number, status, text = line.split(" ", 2)
@@ -195,7 +195,7 @@ def _read() -> dict[int, ErrorCode]:
     return codes
 
 
-CODES = _read()
+CODES = _parse_code_table()
 
 TITLES = {
     400: "Bad Request",

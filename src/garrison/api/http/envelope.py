@@ -70,19 +70,24 @@ class Failures:
 
     def items(self) -> list[dict[str, Any]]:
         """The list `failed_items`: groups by code, ids sorted."""
-        found = []
+        failed_items = []
         for (code, text), ids in sorted(self._groups.items()):
             error: dict[str, Any] = {"code": code, "message": text}
             if code in REMEDIATIONS:
                 error["remediation"] = REMEDIATIONS[code]
-            found.append({"error": error, "id": [self._sent(each) for each in sorted(ids, key=_place)]})
-        return found
+            failed_items.append(
+                {
+                    "error": error,
+                    "id": [self._encode_id(identity) for identity in sorted(ids, key=_id_sort_key)],
+                }
+            )
+        return failed_items
 
-    def _sent(self, identity: str) -> str | int:
-        return int(identity) if self._are_numbers and _place(identity)[0] == 0 else identity
+    def _encode_id(self, identity: str) -> str | int:
+        return int(identity) if self._are_numbers and _id_sort_key(identity)[0] == 0 else identity
 
 
-def _place(identity: str) -> tuple[int, int, str]:
+def _id_sort_key(identity: str) -> tuple[int, int, str]:
     """Sort key: numbers by value, before names."""
     if identity.isascii() and identity.isdigit():
         return (0, int(identity), identity)
@@ -111,10 +116,10 @@ def list_result(
 
 def data_result(data: Any, message: str = "") -> dict[str, Any]:
     """A result with `data` alone, and `message` if given."""
-    found: dict[str, Any] = {"data": data}
+    response: dict[str, Any] = {"data": data}
     if message:
-        found["message"] = message
-    return {**found, "error": 0}
+        response["message"] = message
+    return {**response, "error": 0}
 
 
 def message_result(message: str) -> dict[str, Any]:
@@ -122,17 +127,17 @@ def message_result(message: str) -> dict[str, Any]:
     return {"message": message, "error": 0}
 
 
-def without_nulls(item: dict[str, Any]) -> dict[str, Any]:
+def remove_nulls(item: dict[str, Any]) -> dict[str, Any]:
     """Copy `item` without members that are None, also in nested objects. Objects that become empty are left out."""
-    found: dict[str, Any] = {}
+    members: dict[str, Any] = {}
     for name, value in item.items():
         if isinstance(value, dict):
-            value = without_nulls(value)
+            value = remove_nulls(value)
             if not value:
                 continue
         if value is not None:
-            found[name] = value
-    return found
+            members[name] = value
+    return members
 
 
 def encode(values: Any, *, is_pretty: bool = False) -> bytes:
@@ -147,12 +152,12 @@ def encode(values: Any, *, is_pretty: bool = False) -> bytes:
         return json.dumps(values, separators=(",", ":")).encode()
 
 
-def answer(values: Any, *, status: int = 200, is_pretty: bool = False) -> ApiReply:
+def encode_response(values: Any, *, status: int = 200, is_pretty: bool = False) -> ApiReply:
     """Encode a result."""
     return ApiReply(status, encode(values, is_pretty=is_pretty))
 
 
-def problem(error: ApiError, *, is_pretty: bool = False) -> ApiReply:
+def encode_error_response(error: ApiError, *, is_pretty: bool = False) -> ApiReply:
     """Encode an error."""
     headers = tuple(error.headers.items())
     return ApiReply(error.status, encode(error.body(), is_pretty=is_pretty), PROBLEM, headers)

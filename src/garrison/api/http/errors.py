@@ -52,17 +52,17 @@ class ApiError(GarrisonError):
         title = self.title or TITLES.get(self.status, "Error")
         if 3000 <= self.code < 4000 and self.status >= 500:
             title = "Wazuh Cluster Error"
-        found: dict[str, Any] = {"title": title, "detail": self.detail[:MAX_DETAIL]}
+        members: dict[str, Any] = {"title": title, "detail": self.detail[:MAX_DETAIL]}
         if self.code in REMEDIATIONS:
-            found["remediation"] = REMEDIATIONS[self.code]
+            members["remediation"] = REMEDIATIONS[self.code]
         if self.node:
-            node_error = {"error": found["detail"]}
-            found["dapi_errors"] = {
+            node_error = {"error": members["detail"]}
+            members["dapi_errors"] = {
                 self.node: node_error if self.status < 500 else {**node_error, "logfile": LOG_FILE}
             }
         if self.code:
-            found["error"] = self.code
-        return found
+            members["error"] = self.code
+        return members
 
 
 def failure(code: int, detail: str = "", *, status: int = 0, **headers: str) -> ApiError:
@@ -72,12 +72,12 @@ def failure(code: int, detail: str = "", *, status: int = 0, **headers: str) -> 
     return ApiError(status or known.status, detail or known.text, code, headers=named)
 
 
-def malformed(detail: str) -> ApiError:
+def malformed_request_error(detail: str) -> ApiError:
     """An error of form: status 400 without a number."""
     return ApiError(400, detail)
 
 
-def translated(error: GarrisonError) -> ApiError:
+def to_api_error(error: GarrisonError) -> ApiError:
     """The API error that a caller receives for an error of the product."""
     if isinstance(error, ApiError):
         return error

@@ -101,6 +101,6 @@ USER_NAME = form("names", r"[\w\-.%]{4,64}", 64, re.ASCII)
 ROLE_NAME = form("names", r"[\w\-.%]{1,64}", 64, re.ASCII)
 
 
-def moment(at: float) -> str | None:
+def format_timestamp(at: float) -> str | None:
     """Format seconds since 1970 as `2026-03-01T08:15:30+00:00`; None for 0."""
     return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%dT%H:%M:%S+00:00") if at else None

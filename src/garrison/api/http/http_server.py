@@ -17,12 +17,12 @@ from garrison.api.http.application import Application
 from garrison.api.http.errors import ApiError
 from garrison.api.http.request import RequestHead
 from garrison.api.http.settings import ApiSettings
-from garrison.api.http.settings_reader import tls_context
+from garrison.api.http.settings_reader import create_tls_context
 from garrison.core.clock import Clock
 from garrison.core.tasks import Stop
 from garrison.web import request as web_request
 from garrison.web.port import HttpPort
-from garrison.web.response import response_of, send_within
+from garrison.web.response import make_response, send_with_timeout
 
 POLICY = ("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
 
@@ -35,50 +35,52 @@ class HttpServer:
         self._settings = settings
         self._root = root
         self._clock = clock
-        self._proxies = web_request.networks(settings.get("access.trusted_proxies"))
+        self._proxies = web_request.parse_networks(settings.get("access.trusted_proxies"))
         self.port = HttpPort("The API", self.serve, settings.get("host"), settings.get("port"), clock)
 
     async def run(self, stop: Stop) -> None:
         """Serve until `stop`. `ConfigError` when the certificate or the TLS settings do not work."""
-        context = await asyncio.to_thread(tls_context, self._root, self._settings, self._clock.now())
+        context = await asyncio.to_thread(create_tls_context, self._root, self._settings, self._clock.now())
         await self.port.run(context, stop)
 
     async def serve(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one ASGI request."""
         if scope["type"] != "http":
             return
-        request, headers = Request(scope, receive), web_request.headers_of(scope)
+        request, headers = Request(scope, receive), web_request.parse_headers(scope)
         head = RequestHead(
             method=scope["method"],
             path=scope["raw_path"].decode("latin-1"),
             query=scope["query_string"].decode("latin-1"),
             headers=headers,
-            address=web_request.address_of(scope, headers, self._proxies),
+            address=web_request.client_address(scope, headers, self._proxies),
         )
-        reply = self._preflight(head)
+        reply = self._answer_preflight(head)
         if reply is None:
             try:
-                reply = await self._application.answer(head, lambda maximum: _read(request, headers, maximum))
+                reply = await self._application.answer(
+                    head, lambda maximum: _read_request_body(request, headers, maximum)
+                )
             except web_request.PeerLeft:
                 return
-        more = (POLICY, ("Content-Type", reply.content_type), *self._cors(head), *reply.headers)
+        more = (POLICY, ("Content-Type", reply.content_type), *self._build_cors_headers(head), *reply.headers)
         content = reply.body if reply.stream is None else reply.stream
-        response = response_of(reply.status, content, self._clock.now(), more)
-        await send_within(response, scope, receive, send)
+        response = make_response(reply.status, content, self._clock.now(), more)
+        await send_with_timeout(response, scope, receive, send)
 
-    def _cors(self, head: RequestHead) -> Sequence[tuple[str, str]]:
+    def _build_cors_headers(self, head: RequestHead) -> Sequence[tuple[str, str]]:
         if not self._settings.get("cors.enabled") or "origin" not in head.headers:
             return ()
-        found = [
+        cors_headers = [
             ("Access-Control-Allow-Origin", self._settings.get("cors.source_route")),
             ("Access-Control-Expose-Headers", self._settings.get("cors.expose_headers")),
             ("Vary", "Origin"),
         ]
         if self._settings.get("cors.allow_credentials"):
-            found.append(("Access-Control-Allow-Credentials", "true"))
-        return found
+            cors_headers.append(("Access-Control-Allow-Credentials", "true"))
+        return cors_headers
 
-    def _preflight(self, head: RequestHead) -> envelope.ApiReply | None:
+    def _answer_preflight(self, head: RequestHead) -> envelope.ApiReply | None:
         """The answer to a browser's CORS preflight request, which carries no token."""
         is_asked = head.method == "OPTIONS" and "access-control-request-method" in head.headers
         if not is_asked or not self._settings.get("cors.enabled"):
@@ -91,10 +93,10 @@ class HttpServer:
         return envelope.ApiReply(200, b"", headers=allowed)
 
 
-async def _read(request: Request, headers: Mapping[str, str], maximum: int) -> bytes:
+async def _read_request_body(request: Request, headers: Mapping[str, str], maximum: int) -> bytes:
     """The whole body; errors 413 and 408."""
     try:
-        return await web_request.body_of(request, headers, maximum)
+        return await web_request.read_body(request, headers, maximum)
     except web_request.TooLong:
         raise ApiError(413, f"the body is longer than {maximum} bytes", 413) from None
     except web_request.TooSlow:

@@ -19,8 +19,8 @@ from typing import Any, Generic, TypeVar
 
 from garrison.api.http.errors import failure
 from garrison.query import list_filter
-from garrison.query.checks import FieldKind, number_of, version_of
-from garrison.query.evaluator import item_test, value_test
+from garrison.query.checks import FieldKind, parse_number, parse_version
+from garrison.query.evaluator import make_item_predicate, make_value_predicate
 from garrison.query.list_filter import Fields
 from garrison.query.syntax import ARRAY_LIST, DATABASE_LIST, AndCondition, Clause, Condition, Dialect
 
@@ -86,8 +86,8 @@ class ValueCache(dict[Hashable, V]):
         self._compute = compute
 
     def __missing__(self, value: Hashable) -> V:
-        found = self[value] = self._compute(value)
-        return found
+        computed = self[value] = self._compute(value)
+        return computed
 
 
 class ItemTable(Sequence[T]):
@@ -118,7 +118,7 @@ class ListPage:
     total: int = 0
 
 
-def dotted(item: Any, name: str) -> Any:
+def get_dotted_value(item: Any, name: str) -> Any:
     """The value of `a.b` in nested objects; None when it is absent."""
     for part in name.split("."):
         if not isinstance(item, dict):
@@ -143,7 +143,7 @@ class OpenFields(dict[str, FieldKind]):
         raise KeyError(name)
 
 
-def shape_of(
+def build_list_shape(
     fields: Iterable[str],
     *,
     ident: str = "",
@@ -156,54 +156,60 @@ def shape_of(
     kinds = OpenFields(
         dict.fromkeys([*fields, *objects], FieldKind.TEXT) | dict.fromkeys(numbers, FieldKind.NUMBER), objects
     )
-    return ListShape(fields=kinds, read=dotted, build=lambda item: item, ident=ident, order=order)
+    return ListShape(fields=kinds, read=get_dotted_value, build=lambda item: item, ident=ident, order=order)
 
 
-def list_page(items: Sequence[T], options: ListOptions, shape: ListShape[T], at: datetime) -> ListPage:
+def build_list_page(items: Sequence[T], options: ListOptions, shape: ListShape[T], at: datetime) -> ListPage:
     """The requested page. Errors 1403, 1407 to 1409, 1412, 1724, 2003."""
     if options.offset >= MAX_OFFSET and shape.is_database:
         raise failure(2003, "the offset is out of range")
-    found: Sequence[T] = matching(items, options, shape, at)
+    matches: Sequence[T] = filter_by_query_and_search(items, options, shape, at)
     order = options.sort or shape.order
     if order:
-        found = _sorted(found, order, shape, is_given=bool(options.sort))
+        matches = _sort_items(matches, order, shape, is_given=bool(options.sort))
     if options.distinct:
-        rows = distinct(_selected(shape.build(item), options, shape) for item in found)
+        rows = distinct(_select_fields(shape.build(item), options, shape) for item in matches)
         return ListPage(rows[options.offset : options.offset + options.limit], len(rows))
-    cut = found[options.offset : options.offset + options.limit]
+    cut = matches[options.offset : options.offset + options.limit]
     check_select(options.select, shape.fields)
-    return ListPage([_selected(shape.build(item), options, shape) for item in cut], len(found))
+    return ListPage([_select_fields(shape.build(item), options, shape) for item in cut], len(matches))
 
 
-def matching(items: Sequence[T], options: ListOptions, shape: ListShape[T], at: datetime) -> Sequence[T]:
+def filter_by_query_and_search(
+    items: Sequence[T], options: ListOptions, shape: ListShape[T], at: datetime
+) -> Sequence[T]:
     """The items that match `q` and `search`."""
     if options.q:
         node = list_filter.parse(options.q, shape.dialect)
         for part in node.parts if isinstance(node, AndCondition) else (node,):
-            items = _passing(items, part, shape, at)
+            items = _filter_by_query_node(items, part, shape, at)
     if options.search:
-        items = searched(items, options.search, shape)
+        items = search_items(items, options.search, shape)
     return items
 
 
-def _passing(items: Sequence[T], node: Condition, shape: ListShape[T], at: datetime) -> Sequence[T]:
+def _filter_by_query_node(
+    items: Sequence[T], node: Condition, shape: ListShape[T], at: datetime
+) -> Sequence[T]:
     """The items that match the node of the query."""
-    if (found := _rows_by_number(items, node, shape)) is not None:
-        return found
-    check_of = list_filter.checks_for(shape.fields, shape.dialect, at)
+    if (rows := _rows_by_number(items, node, shape)) is not None:
+        return rows
+    check_of = list_filter.make_clause_compiler(shape.fields, shape.dialect, at)
     if isinstance(node, Clause):
-        return where(items, node.field, value_test(check_of(node)), shape)
-    return picked(items, map(item_test(node, check_of, shape.get), items))
+        return filter_by_field(items, node.field, make_value_predicate(check_of(node)), shape)
+    return filter_items(items, map(make_item_predicate(node, check_of, shape.get), items))
 
 
-def where(items: Sequence[T], name: str, test: Callable[[Any], bool], shape: ListShape[T]) -> Sequence[T]:
+def filter_by_field(
+    items: Sequence[T], name: str, test: Callable[[Any], bool], shape: ListShape[T]
+) -> Sequence[T]:
     """The items whose field passes the test."""
     if isinstance(items, ItemTable):
         return items.where(name, test)
-    return picked(items, map(test, map(shape.get(name), items)))
+    return filter_items(items, map(test, map(shape.get(name), items)))
 
 
-def picked(items: Sequence[T], chosen: Iterable[object]) -> Sequence[T]:
+def filter_items(items: Sequence[T], chosen: Iterable[object]) -> Sequence[T]:
     """The items for which `chosen` is true."""
     return items.pick(chosen) if isinstance(items, ItemTable) else list(compress(items, chosen))
 
@@ -212,7 +218,7 @@ def _rows_by_number(items: Sequence[T], node: Condition, shape: ListShape[T]) ->
     """Fast path for comparisons with the number by which the items are ordered; None for any other node."""
     if not shape.is_database or not isinstance(node, Clause) or node.field != shape.ident:
         return None
-    wanted = number_of(node.value)
+    wanted = parse_number(node.value)
     if (
         wanted is None
         or node.op not in ("=", "!=", "<", ">")
@@ -232,33 +238,37 @@ def _rows_by_number(items: Sequence[T], node: Condition, shape: ListShape[T]) ->
         case ">":
             return items[last:]
     return (
-        picked(items, (not first <= place < last for place in range(len(items)))) if first else items[last:]
+        filter_items(items, (not first <= place < last for place in range(len(items))))
+        if first
+        else items[last:]
     )
 
 
-def searched(items: Sequence[T], search: str, shape: ListShape[T]) -> Sequence[T]:
+def search_items(items: Sequence[T], search: str, shape: ListShape[T]) -> Sequence[T]:
     """The items that contain the text in some field; with a leading `-` the items that do not."""
     is_negated = search.startswith("-")
     wanted = (search[1:] if is_negated else search).lower()
-    holding = items.holding(wanted) if isinstance(items, ItemTable) else _holding(items, wanted, shape)
-    return picked(items, map(not_, holding) if is_negated else holding)
+    holding = (
+        items.holding(wanted) if isinstance(items, ItemTable) else _match_text_per_item(items, wanted, shape)
+    )
+    return filter_items(items, map(not_, holding) if is_negated else holding)
 
 
-def _holding(items: Sequence[T], wanted: str, shape: ListShape[T]) -> Iterable[bool]:
+def _match_text_per_item(items: Sequence[T], wanted: str, shape: ListShape[T]) -> Iterable[bool]:
     if (holds := shape.holds) is not None:
         return (holds(item, wanted) for item in items)
-    return (any(_holds_text(shape.read(item, name), wanted) for name in shape.fields) for item in items)
+    return (any(_contains_text(shape.read(item, name), wanted) for name in shape.fields) for item in items)
 
 
-def _holds_text(value: Any, wanted: str) -> bool:
+def _contains_text(value: Any, wanted: str) -> bool:
     if isinstance(value, list | tuple):
-        return any(_holds_text(each, wanted) for each in value)
+        return any(_contains_text(element, wanted) for element in value)
     if isinstance(value, dict):
-        return any(_holds_text(each, wanted) for each in value.values())
+        return any(_contains_text(element, wanted) for element in value.values())
     return value is not None and wanted in str(value).lower()
 
 
-def sort_fields(order: str, fields: Fields, default: str) -> list[str]:
+def parse_sort_fields(order: str, fields: Fields, default: str) -> list[str]:
     """The names in `[+|-]field,field`; error 1403."""
     wanted = order.lstrip("+- ") or default.lstrip("+-")  # a sign alone sorts by the default field
     names = [name.strip() for name in wanted.split(",")]
@@ -269,10 +279,10 @@ def sort_fields(order: str, fields: Fields, default: str) -> list[str]:
     return names
 
 
-def _sorted(items: Sequence[T], order: str, shape: ListShape[T], *, is_given: bool) -> Sequence[T]:
+def _sort_items(items: Sequence[T], order: str, shape: ListShape[T], *, is_given: bool) -> Sequence[T]:
     is_down = order.startswith("-")
     default = shape.order or shape.ident or next(iter(shape.fields))
-    names = sort_fields(order, shape.fields, default)
+    names = parse_sort_fields(order, shape.fields, default)
     if not is_given and order == shape.order and shape.is_database:
         return items
     for name in reversed(names):
@@ -280,40 +290,40 @@ def _sorted(items: Sequence[T], order: str, shape: ListShape[T], *, is_given: bo
             items = items.by(name, is_down=is_down)
         else:
             values = list(map(shape.get(name), items))
-            items = [items[place] for place in order_of(values, shape.fields[name], is_down=is_down)]
+            items = [items[place] for place in sort_indexes(values, shape.fields[name], is_down=is_down)]
     return items
 
 
-def order_of(values: Sequence[Any], kind: FieldKind, *, is_down: bool = False) -> list[int]:
-    """The indexes of the values in the order of `_key`; equal ones keep their order."""
-    return sorted(range(len(values)), key=_keys(values, kind).__getitem__, reverse=is_down)
+def sort_indexes(values: Sequence[Any], kind: FieldKind, *, is_down: bool = False) -> list[int]:
+    """The indexes of the values in the order of `_build_sort_key`; equal ones keep their order."""
+    return sorted(range(len(values)), key=_build_fast_sort_keys(values, kind).__getitem__, reverse=is_down)
 
 
-def _keys(values: Sequence[Any], kind: FieldKind) -> Sequence[Any]:
-    """For each value, a key that sorts as `_key` does but compares faster."""
+def _build_fast_sort_keys(values: Sequence[Any], kind: FieldKind) -> Sequence[Any]:
+    """For each value, a key that sorts as `_build_sort_key` does but compares faster."""
     types = set(map(type, values))
     if types <= {int, float}:
         return values
     if types == {str} and kind is FieldKind.TEXT:
         return list(map(str.lower, values))
     try:
-        keys = {value: _key(value, kind) for value in set(values)}
+        keys = {value: _build_sort_key(value, kind) for value in set(values)}
     except TypeError:  # a list of several values
-        return [_key(value, kind) for value in values]
+        return [_build_sort_key(value, kind) for value in values]
     ranks = {key: rank for rank, key in enumerate(sorted(set(keys.values())))}
     return list(map({value: ranks[key] for value, key in keys.items()}.__getitem__, values))
 
 
-def _key(value: Any, kind: FieldKind) -> tuple[int, float, str, tuple[int, ...]]:
+def _build_sort_key(value: Any, kind: FieldKind) -> tuple[int, float, str, tuple[int, ...]]:
     """A key that compares with every other one: None first, numbers by value, then text in any letter case."""
     if value is None:
         return (0, 0.0, "", ())
-    if kind is FieldKind.VERSION and (parts := version_of(str(value))) is not None:
+    if kind is FieldKind.VERSION and (parts := parse_version(str(value))) is not None:
         return (1, 0.0, "", parts)
     if isinstance(value, bool | int | float):
         return (1, float(value), "", ())
     text = ",".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
-    number = number_of(text) if kind is FieldKind.NUMBER else None
+    number = parse_number(text) if kind is FieldKind.NUMBER else None
     return (1, number, "", ()) if number is not None else (2, 0.0, text.lower(), ())
 
 
@@ -325,17 +335,17 @@ def check_select(select: Iterable[str], fields: Fields) -> None:
             raise failure(1724, f"the list has no field '{name[:60]}' to select; it has {known}")
 
 
-def _selected(item: dict[str, Any], options: ListOptions, shape: ListShape[T]) -> dict[str, Any]:
+def _select_fields(item: dict[str, Any], options: ListOptions, shape: ListShape[T]) -> dict[str, Any]:
     if not options.select:
         return item
     check_select(options.select, shape.fields)
     names = options.select if options.distinct or not shape.ident else (shape.ident, *options.select)
-    found: dict[str, Any] = {}
+    selection: dict[str, Any] = {}
     for name in names:
-        value = dotted(item, name)
+        value = get_dotted_value(item, name)
         if value is not None:
-            _set_member(found, name.split("."), value)
-    return found
+            _set_member(selection, name.split("."), value)
+    return selection
 
 
 def _set_member(target: dict[str, Any], way: list[str], value: Any) -> None:
@@ -347,10 +357,10 @@ def _set_member(target: dict[str, Any], way: list[str], value: Any) -> None:
 def distinct(rows: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
     """Each row once, in the order of first appearance."""
     seen: set[str] = set()
-    found = []
+    unique_rows = []
     for row in rows:
         key = repr(row)
         if key not in seen:
             seen.add(key)
-            found.append(row)
-    return found
+            unique_rows.append(row)
+    return unique_rows

@@ -17,11 +17,11 @@ from garrison.core import version
 Tree = dict[str, Any]
 
 
-def description(routes: Iterable[Route], api_version: str) -> Tree:
+def build_openapi_document(routes: Iterable[Route], api_version: str) -> Tree:
     """The whole document."""
     paths: Tree = {}
     for route in routes:
-        paths.setdefault(route.path, {})[route.method.lower()] = operation(route)
+        paths.setdefault(route.path, {})[route.method.lower()] = describe_operation(route)
     return {
         "openapi": "3.1.0",
         "info": {
@@ -40,30 +40,30 @@ def description(routes: Iterable[Route], api_version: str) -> Tree:
     }
 
 
-def operation(route: Route) -> Tree:
+def describe_operation(route: Route) -> Tree:
     """The description of one operation."""
-    found: Tree = {
+    definition: Tree = {
         "operationId": operation_id(route),
         "summary": route.about,
         "tags": [route.path.split("/")[1] or "root"],
-        "security": _security(route),
+        "security": _describe_security(route),
         "parameters": [
-            *(_parameter(each, "path") for each in route.path_values),
-            *(_parameter(each, "query") for each in route.declared()),
+            *(_describe_parameter(parameter, "path") for parameter in route.path_values),
+            *(_describe_parameter(parameter, "query") for parameter in route.declared()),
             *(_CONDITIONS if route.is_conditional else ()),
         ],
-        "responses": _responses(route),
+        "responses": _describe_responses(route),
     }
     if route.actions:
-        found["x-rights"] = list(route.actions)
+        definition["x-rights"] = list(route.actions)
     if route.is_deprecated:
-        found["deprecated"] = True
+        definition["deprecated"] = True
     if route.body is not None:
-        found["requestBody"] = _body(route.body)
-    return found
+        definition["requestBody"] = _describe_body(route.body)
+    return definition
 
 
-def _security(route: Route) -> list[Tree]:
+def _describe_security(route: Route) -> list[Tree]:
     """The accepted authentication methods; an empty entry means that none is needed."""
     if is_log_in(route):
         return [{"basic": []}]
@@ -90,85 +90,89 @@ def operation_id(route: Route) -> str:
     return f"{route.method.lower()}_{words or 'root'}"
 
 
-def _parameter(parameter: Parameter, place: str) -> Tree:
-    found: Tree = {
+def _describe_parameter(parameter: Parameter, place: str) -> Tree:
+    definition: Tree = {
         "name": parameter.name,
         "in": place,
         "required": place == "path" or parameter.required,
         "schema": parameter.schema(),
     }
     if parameter.about:
-        found["description"] = parameter.about
+        definition["description"] = parameter.about
     if parameter.is_list and place == "query":
-        found |= {"style": "form", "explode": False}
-    return found
+        definition |= {"style": "form", "explode": False}
+    return definition
 
 
-def _body(body: Body) -> Tree:
+def _describe_body(body: Body) -> Tree:
     schema: Tree = {"type": "string", "format": "binary"}
     if body.content_type == JSON:
-        schema = {"type": "object"} if body.is_any_object else _object(body.members, is_open=body.is_open)
+        schema = (
+            {"type": "object"}
+            if body.is_any_object
+            else _build_object_schema(body.members, is_open=body.is_open)
+        )
     return {"required": body.required, "content": {body.content_type: {"schema": schema}}}
 
 
-def _object(members: Sequence[BodyMember], *, is_open: bool = False) -> Tree:
+def _build_object_schema(members: Sequence[BodyMember], *, is_open: bool = False) -> Tree:
     return {
         "type": "object",
-        "properties": {each.name: _member(each) for each in members},
-        "required": [each.name for each in members if each.required],
+        "properties": {member.name: _build_member_schema(member) for member in members},
+        "required": [member.name for member in members if member.required],
         "additionalProperties": is_open,
     }
 
 
-def _member(member: BodyMember) -> Tree:
+def _build_member_schema(member: BodyMember) -> Tree:
     match member.kind:
         case "strings":
             return {
                 "type": "array",
-                "items": _member(replace(member, kind="string")),
+                "items": _build_member_schema(replace(member, kind="string")),
                 "minItems": member.min_items,
                 "maxItems": member.max_items,
             }
         case "object" if member.members:
-            return _object(member.members)
+            return _build_object_schema(member.members)
         case "integer":
             return {"type": "integer", "minimum": member.minimum, "maximum": member.maximum}
         case "string":
-            found: Tree = {"type": "string", "maxLength": member.maximum}
+            schema: Tree = {"type": "string", "maxLength": member.maximum}
             if (form := member.documented or member.form) is not None:
-                found |= form.schema() | {"maxLength": min(member.maximum, form.maximum)}
+                schema |= form.schema() | {"maxLength": min(member.maximum, form.maximum)}
             if member.choices:
-                found["enum"] = list(member.choices)
-            return found
+                schema["enum"] = list(member.choices)
+            return schema
     return {"type": member.kind}
 
 
-def statuses(route: Route) -> list[int]:
+def list_statuses(route: Route) -> list[int]:
     """All HTTP statuses that the operation can return."""
-    found = {route.status, 400, 401, 403, 404, 405, 413, 417, 429, 500, 503}
+    status_codes = {route.status, 400, 401, 403, 404, 405, 413, 417, 429, 500, 503}
     if route.body is not None:
-        found |= {406, 415, 408}
+        status_codes |= {406, 415, 408}
     if route.is_conditional:
-        found.add(412)
-    return sorted(found)
+        status_codes.add(412)
+    return sorted(status_codes)
 
 
-def _content(content_type: str) -> tuple[str, Tree]:
+def _describe_content(content_type: str) -> tuple[str, Tree]:
     if content_type == RESULT:
         return JSON, {"schema": {"$ref": "#/components/schemas/Result"}}
     return content_type.partition(";")[0], {}
 
 
-def _responses(route: Route) -> Tree:
-    found: Tree = {}
-    for status in statuses(route):
+def _describe_responses(route: Route) -> Tree:
+    responses: Tree = {}
+    for status in list_statuses(route):
         if status < 300:
-            content = dict(map(_content, route.content_types))
-            found[str(status)] = {"description": "done", "content": content}
+            content = dict(map(_describe_content, route.content_types))
+            responses[str(status)] = {"description": "done", "content": content}
         else:
             problem = {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-            found[str(status)] = {"description": TITLES.get(status, "Error"), "content": problem}
-    return found
+            responses[str(status)] = {"description": TITLES.get(status, "Error"), "content": problem}
+    return responses
 
 
 _CONDITIONS: tuple[Tree, ...] = (

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from garrison.api.http import formats
-from garrison.api.http.errors import malformed
+from garrison.api.http.errors import malformed_request_error
 from garrison.api.http.formats import ValueFormat
 from garrison.api.http.listing import DEFAULT_LIMIT, MAX_LIMIT, ListOptions
 
@@ -49,33 +49,39 @@ class Parameter:
     def value(self, text: str) -> Any:
         """Parse `text`; an `ApiError` that names the value and the form when it is not valid."""
         if self.is_list:
-            parts = _split(text) if text else []
+            parts = _split_at_commas(text) if text else []
             if not parts or len(parts) > MAX_ITEMS:
-                raise malformed(f"{self.name}: an empty or too long list")
-            return tuple(self._one(part) for part in parts)
-        return self._one(text)
+                raise malformed_request_error(f"{self.name}: an empty or too long list")
+            return tuple(self._parse_single_value(part) for part in parts)
+        return self._parse_single_value(text)
 
-    def _one(self, text: str) -> Any:
+    def _parse_single_value(self, text: str) -> Any:
         if self.is_flag:
             if text.lower() not in ("true", "false"):
-                raise malformed(f"{self.name}: '{text[:60]}' is neither true nor false")
+                raise malformed_request_error(f"{self.name}: '{text[:60]}' is neither true nor false")
             return text.lower() == "true"
         if self.choices:
             if text not in self.choices:
-                raise malformed(f"{self.name}: '{text[:60]}' is not one of {', '.join(self.choices)}")
+                raise malformed_request_error(
+                    f"{self.name}: '{text[:60]}' is not one of {', '.join(self.choices)}"
+                )
             return text
         if self.form is not None:
             if not self.form.fits(text):
-                raise malformed(f"{self.name}: '{text[:60]}' is not of the form '{self.form.name}'")
+                raise malformed_request_error(
+                    f"{self.name}: '{text[:60]}' is not of the form '{self.form.name}'"
+                )
             return text
-        return self._number(text)
+        return self._parse_number(text)
 
-    def _number(self, text: str) -> int:
+    def _parse_number(self, text: str) -> int:
         if not text.isascii() or not text.lstrip("-").isdigit() or len(text) > 40:
-            raise malformed(f"{self.name}: '{text[:60]}' is no number")
+            raise malformed_request_error(f"{self.name}: '{text[:60]}' is no number")
         number = int(text)
         if not self.minimum <= number <= self.maximum:
-            raise malformed(f"{self.name}: {text[:40]} is not between {self.minimum} and {self.maximum}")
+            raise malformed_request_error(
+                f"{self.name}: {text[:40]} is not between {self.minimum} and {self.maximum}"
+            )
         return number
 
     def schema(self) -> dict[str, Any]:
@@ -94,18 +100,18 @@ class Parameter:
         return {**one, "default": self.default}
 
 
-def _split(text: str) -> list[str]:
+def _split_at_commas(text: str) -> list[str]:
     """Split at commas. One client sends the text of a Python list, which the form then refuses."""
     return text.split(",")
 
 
-def flag(name: str, default: bool = False, about: str = "") -> Parameter:
+def flag_parameter(name: str, default: bool = False, about: str = "") -> Parameter:
     """A parameter that is true or false."""
     return Parameter(name=name, is_flag=True, default=default, about=about)
 
 
-PRETTY = flag("pretty", about="indent the answer")
-WAIT = flag("wait_for_complete", about="no time limit for the call")
+PRETTY = flag_parameter("pretty", about="indent the answer")
+WAIT = flag_parameter("wait_for_complete", about="no time limit for the call")
 OFFSET = Parameter(name="offset", default=0, maximum=10**30, about="the first item")
 LIMIT = Parameter(name="limit", default=DEFAULT_LIMIT, minimum=1, maximum=MAX_LIMIT, about="items of a page")
 SORT = Parameter(name="sort", form=formats.SORT, default="", about="[+|-]field,field")
@@ -120,30 +126,34 @@ Q = Parameter(
     default="",
     about="a query: field op value, ';' and, ',' or",
 )
-DISTINCT = flag("distinct", about="each item once")
+DISTINCT = flag_parameter("distinct", about="each item once")
 
 LIST = (OFFSET, LIMIT, SORT, SEARCH, SELECT, Q, DISTINCT)
 
 
-def listing(without: str = "", *, maximum: int = MAX_LIMIT) -> tuple[Parameter, ...]:
+def list_parameters(without: str = "", *, maximum: int = MAX_LIMIT) -> tuple[Parameter, ...]:
     """The parameters of a list call, except those named in `without`."""
     left_out = set(without.split())
     limit = Parameter(
         name="limit", default=min(DEFAULT_LIMIT, maximum), minimum=1, maximum=maximum, about=LIMIT.about
     )
-    return tuple(limit if each is LIMIT else each for each in LIST if each.name not in left_out)
+    return tuple(
+        limit if parameter is LIMIT else parameter for parameter in LIST if parameter.name not in left_out
+    )
 
 
-def list_options(values: Values) -> ListOptions:
+def parse_list_options(values: Values) -> ListOptions:
     """The options of a list call."""
-    return ListOptions(**{each.name: values[each.name] for each in LIST if each.name in values})
+    return ListOptions(
+        **{parameter.name: values[parameter.name] for parameter in LIST if parameter.name in values}
+    )
 
 
-def parsed_query(
+def parse_query_parameters(
     declared: Sequence[Parameter], pairs: Iterable[tuple[str, str]], lenient: frozenset[str] = frozenset()
 ) -> dict[str, Any]:
     """All declared parameters with their values or defaults. `lenient` may hold `unknown-query` and `list-repr`."""
-    known = {each.name: each for each in declared}
+    known = {parameter.name: parameter for parameter in declared}
     given: dict[str, list[str]] = {}
     for name, value in pairs:
         lowered = name.lower()
@@ -152,43 +162,45 @@ def parsed_query(
         if name not in known:
             if "unknown-query" in lenient:
                 continue
-            raise malformed(f"the parameter '{name[:60]}' is not known here{_known(known)}")
-        given.setdefault(name, []).append(_plain_list(value) if "list-repr" in lenient else value)
-    return {name: _value(each, given.get(name, [])) for name, each in known.items()}
+            raise malformed_request_error(
+                f"the parameter '{name[:60]}' is not known here{_format_known_names(known)}"
+            )
+        given.setdefault(name, []).append(_normalize_python_list(value) if "list-repr" in lenient else value)
+    return {name: _parse_parameter(parameter, given.get(name, [])) for name, parameter in known.items()}
 
 
-def _known(known: Mapping[str, Parameter]) -> str:
+def _format_known_names(known: Mapping[str, Parameter]) -> str:
     return f"; known are {', '.join(sorted(known))}" if known else ""
 
 
-def _value(declared: Parameter, texts: list[str]) -> Any:
+def _parse_parameter(declared: Parameter, texts: list[str]) -> Any:
     if not texts:
         if declared.required:
-            raise malformed(f"the parameter '{declared.name}' is missing")
+            raise malformed_request_error(f"the parameter '{declared.name}' is missing")
         return declared.default
     if not declared.is_list:
         texts = list(dict.fromkeys(texts))  # the same value twice is accepted once
     if len(texts) > 1 and not declared.is_list:
-        raise malformed(f"the parameter '{declared.name}' is given with several values")
+        raise malformed_request_error(f"the parameter '{declared.name}' is given with several values")
     text = ",".join(texts)
     if len(text) > MAX_VALUE or "\0" in text:
-        raise malformed(f"{declared.name}: the value is too long, or holds a zero byte")
+        raise malformed_request_error(f"{declared.name}: the value is too long, or holds a zero byte")
     return declared.value(text)
 
 
-def _plain_list(text: str) -> str:
+def _normalize_python_list(text: str) -> str:
     """Convert `['001', '002']` to `001,002`."""
     if text.startswith("[") and text.endswith("]"):
         return ",".join(part.strip(" '\"") for part in text[1:-1].split(","))
     return text
 
 
-def parsed_path(declared: Sequence[Parameter], found: Mapping[str, str]) -> dict[str, Any]:
+def parse_path_parameters(declared: Sequence[Parameter], found: Mapping[str, str]) -> dict[str, Any]:
     """Parse the values in the path."""
     values = {}
-    for each in declared:
-        text = found[each.name]
-        values[each.name] = each.value(text.lower() if each.name in LOWERED else text)
+    for parameter in declared:
+        text = found[parameter.name]
+        values[parameter.name] = parameter.value(text.lower() if parameter.name in LOWERED else text)
     return values
 
 
@@ -221,51 +233,57 @@ class BodyMember:
 _TYPES: dict[str, type] = {"string": str, "integer": int, "boolean": bool, "object": dict, "strings": list}
 
 
-def parsed_body(members: Sequence[BodyMember], body: Any, *, is_open: bool = False) -> dict[str, Any]:
+def parse_body(members: Sequence[BodyMember], body: Any, *, is_open: bool = False) -> dict[str, Any]:
     """Check a JSON body and return its declared members. `is_open` allows others."""
     if not isinstance(body, dict):
-        raise malformed("the body must be an object")
-    known = {each.name: each for each in members}
+        raise malformed_request_error("the body must be an object")
+    known = {member.name: member for member in members}
     if not is_open and (unknown := sorted(set(body) - set(known))):
-        raise malformed(
+        raise malformed_request_error(
             f"the member '{unknown[0][:60]}' of the body is not known; known are {', '.join(known)}"
         )
-    for each in members:
-        if each.required and each.name not in body:
-            raise malformed(f"the member '{each.name}' of the body is missing")
-    return {name: _checked(known[name], value) for name, value in body.items() if name in known}
+    for member in members:
+        if member.required and member.name not in body:
+            raise malformed_request_error(f"the member '{member.name}' of the body is missing")
+    return {name: _validate_member(known[name], value) for name, value in body.items() if name in known}
 
 
-def _checked(member: BodyMember, value: Any) -> Any:
+def _validate_member(member: BodyMember, value: Any) -> Any:
     kind = _TYPES[member.kind]
     is_right = isinstance(value, kind) and not (kind is int and isinstance(value, bool))
     if not is_right:
-        raise malformed(f"the member '{member.name}' of the body must be of type {member.kind}")
+        raise malformed_request_error(f"the member '{member.name}' of the body must be of type {member.kind}")
     if kind is list:
         if len(value) < member.min_items:
-            raise malformed(f"{member.name}: {len(value)} are fewer than {member.min_items}")
+            raise malformed_request_error(f"{member.name}: {len(value)} are fewer than {member.min_items}")
         if len(value) > member.max_items:
-            raise malformed(f"{member.name}: {len(value)} are more than {member.max_items}")
+            raise malformed_request_error(f"{member.name}: {len(value)} are more than {member.max_items}")
         one = replace(member, kind="string")
-        return [_checked(one, each) for each in value]
+        return [_validate_member(one, element) for element in value]
     if kind is dict and member.members:
-        return parsed_body(member.members, value)
+        return parse_body(member.members, value)
     if kind is int and not member.minimum <= value <= member.maximum:
-        raise malformed(f"{member.name}: {value} is not between {member.minimum} and {member.maximum}")
+        raise malformed_request_error(
+            f"{member.name}: {value} is not between {member.minimum} and {member.maximum}"
+        )
     if isinstance(value, str):
         if member.choices and value not in member.choices:
-            raise malformed(f"{member.name}: '{value[:60]}' is not one of {', '.join(member.choices)}")
+            raise malformed_request_error(
+                f"{member.name}: '{value[:60]}' is not one of {', '.join(member.choices)}"
+            )
         if len(value) > member.maximum or (member.form is not None and not member.form.fits(value)):
             name = member.form.name if member.form is not None else "text"
-            raise malformed(
+            raise malformed_request_error(
                 f"{member.name}: '{value[:60]}' is not of the form '{name}', at most {member.maximum} long"
             )
     return value
 
 
-def file_content(text: str) -> bytes:
+def decode_file_content(text: str) -> bytes:
     """The bytes of a file in a JSON body; U+DC80 to U+DCFF stand for single bytes. Error 400 for other surrogates."""
     try:
         return text.encode("utf-8", "surrogateescape")
     except UnicodeEncodeError as error:
-        raise malformed(f"character {error.start + 1} of the file is half of a surrogate pair") from None
+        raise malformed_request_error(
+            f"character {error.start + 1} of the file is half of a surrogate pair"
+        ) from None

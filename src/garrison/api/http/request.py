@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import parse_qsl
 
-from garrison.api.http.errors import ApiError, failure, malformed
-from garrison.api.http.parameters import parsed_body
+from garrison.api.http.errors import ApiError, failure, malformed_request_error
+from garrison.api.http.parameters import parse_body
 from garrison.api.http.routes import JSON, OCTETS, Route
-from garrison.api.security.accounts import unauthorized
+from garrison.api.security.accounts import unauthorized_error
 
 MAX_QUERY_FIELDS = 64
 
@@ -41,25 +41,25 @@ def is_loopback(address: str) -> bool:
         return False
 
 
-def query_pairs(query: str) -> list[tuple[str, str]]:
+def parse_query_pairs(query: str) -> list[tuple[str, str]]:
     try:
         return parse_qsl(
             query, keep_blank_values=True, max_num_fields=MAX_QUERY_FIELDS, encoding="utf-8", errors="strict"
         )
     except (ValueError, UnicodeDecodeError) as error:
-        raise malformed("the query string is not UTF-8, or has too many parameters") from error
+        raise malformed_request_error("the query string is not UTF-8, or has too many parameters") from error
 
 
-def bearer_token(head: RequestHead) -> str:
+def parse_bearer_token(head: RequestHead) -> str:
     scheme, _, token = head.headers.get("authorization", "").partition(" ")
     if not token:
-        raise unauthorized("No authorization token provided", "Bearer")
+        raise unauthorized_error("No authorization token provided", "Bearer")
     if scheme.lower() != "bearer":
-        raise unauthorized("The token must be given as 'Authorization: Bearer <token>'", "Bearer")
+        raise unauthorized_error("The token must be given as 'Authorization: Bearer <token>'", "Bearer")
     return token.strip()
 
 
-def basic_credentials(head: RequestHead) -> tuple[str, str]:
+def parse_basic_credentials(head: RequestHead) -> tuple[str, str]:
     """The name and the password of HTTP Basic."""
     scheme, _, text = head.headers.get("authorization", "").partition(" ")
     try:
@@ -69,11 +69,11 @@ def basic_credentials(head: RequestHead) -> tuple[str, str]:
         if not colon or not name or "\0" in name:
             raise ValueError(name)
     except (ValueError, binascii.Error) as error:
-        raise unauthorized("Log in with a user's name and password (HTTP Basic)", "Basic") from error
+        raise unauthorized_error("Log in with a user's name and password (HTTP Basic)", "Basic") from error
     return name, password
 
 
-def body_of(found: Route, head: RequestHead, content: bytes) -> Any:
+def decode_body(found: Route, head: RequestHead, content: bytes) -> Any:
     """The decoded body; None when the operation takes none. Errors 400, 406 (6002), 415.
 
     A body without a declared type is `application/octet-stream`, as HTTP defines.
@@ -90,7 +90,7 @@ def body_of(found: Route, head: RequestHead, content: bytes) -> Any:
         return content
     if not content.strip():
         if body.required:
-            raise malformed("the body is missing")
+            raise malformed_request_error("the body is missing")
         return {}
     if content_type != JSON:
         raise ApiError(415, f"the body must be {JSON}, not {content_type[:60] or 'undeclared'}")
@@ -100,12 +100,12 @@ def body_of(found: Route, head: RequestHead, content: bytes) -> Any:
         raise ApiError(400, "the body is not JSON", 1018) from error
     if body.is_any_object:
         if not isinstance(values, dict):
-            raise malformed("the body must be an object")
+            raise malformed_request_error("the body must be an object")
         return values
-    return parsed_body(body.members, values, is_open=body.is_open)
+    return parse_body(body.members, values, is_open=body.is_open)
 
 
-def for_browsers(error: ApiError, head: RequestHead) -> ApiError:
+def remove_challenge_for_browsers(error: ApiError, head: RequestHead) -> ApiError:
     """Remove `WWW-Authenticate` for browsers, so that they do not open their own password dialog."""
     if "sec-fetch-mode" in head.headers and "WWW-Authenticate" in error.headers:
         error.headers = {name: value for name, value in error.headers.items() if name != "WWW-Authenticate"}

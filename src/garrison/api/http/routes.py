@@ -94,7 +94,7 @@ class Route:
     is_conditional: bool = False
     """True for uploads that honor `If-Match` and `If-None-Match`."""
 
-    def limit_s(self, call: Call, usual_s: float) -> float | None:
+    def timeout_s(self, call: Call, usual_s: float) -> float | None:
         """Seconds that the call may take; None for no limit.
 
         Changes have no limit, because a change that is cut off would reach only some agents or nodes.
@@ -119,7 +119,7 @@ def route(
 ) -> Route:
     """Declare the route of `"GET /agents"`; `actions` is a text of words."""
     method, _, where = line.partition(" ")
-    found = Route(
+    declared_route = Route(
         method=method,
         path=where,
         actions=tuple(actions.split()),
@@ -130,8 +130,10 @@ def route(
         **more,
     )
     names = [part[1:-1] for part in where.split("/") if part.startswith("{")]
-    assert names == [each.name for each in path], f"{line}: the path and the declared parameters differ"
-    return found
+    assert names == [parameter.name for parameter in path], (
+        f"{line}: the path and the declared parameters differ"
+    )
+    return declared_route
 
 
 @dataclass(slots=True)
@@ -147,15 +149,17 @@ class Router:
     def __init__(self, routes: Iterable[Route]) -> None:
         self.routes = tuple(routes)
         self._root = _PathNode()
-        for each in self.routes:
+        for declared_route in self.routes:
             place = self._root
-            for part in _parts(each.path):
+            for part in _split_path(declared_route.path):
                 if part.startswith("{"):
                     place.named = place = place.named or _PathNode()
                 else:
                     place = place.plain.setdefault(part, _PathNode())
-            assert each.method not in place.routes, f"{each.method} {each.path} is declared twice"
-            place.routes[each.method] = each
+            assert declared_route.method not in place.routes, (
+                f"{declared_route.method} {declared_route.path} is declared twice"
+            )
+            place.routes[declared_route.method] = declared_route
 
     def find(self, path: str) -> tuple[Mapping[str, Route], list[str]]:
         """The operations of an undecoded path by method, and its decoded parts; empty when there is none.
@@ -163,7 +167,7 @@ class Router:
         A part never matches when its decoded text holds a slash or is not valid UTF-8.
         """
         parts = []
-        for part in _parts(path):
+        for part in _split_path(path):
             try:
                 text = unquote_to_bytes(part).decode()
             except UnicodeDecodeError:
@@ -171,26 +175,26 @@ class Router:
             if "/" in text or "\0" in text:
                 return {}, []
             parts.append(text)
-        place = _find(self._root, parts, 0)
+        place = _find_path_node(self._root, parts, 0)
         return (place.routes, parts) if place is not None else ({}, [])
 
 
-def _parts(path: str) -> list[str]:
+def _split_path(path: str) -> list[str]:
     """Split a path. `//` and `/` are the root; any other empty part counts as a part."""
     return [] if path in ("/", "//", "") else path[1:].split("/")
 
 
-def _find(place: _PathNode, parts: list[str], at: int) -> _PathNode | None:
+def _find_path_node(place: _PathNode, parts: list[str], at: int) -> _PathNode | None:
     if at == len(parts):
         return place if place.routes else None
     if (inner := place.plain.get(parts[at])) is not None and (
-        found := _find(inner, parts, at + 1)
+        node := _find_path_node(inner, parts, at + 1)
     ) is not None:
-        return found
-    return _find(place.named, parts, at + 1) if place.named is not None and parts[at] else None
+        return node
+    return _find_path_node(place.named, parts, at + 1) if place.named is not None and parts[at] else None
 
 
-def path_texts(found: Route, parts: Sequence[str]) -> dict[str, str]:
+def extract_path_values(found: Route, parts: Sequence[str]) -> dict[str, str]:
     """The named parts of a path."""
-    names = _parts(found.path)
+    names = _split_path(found.path)
     return {name[1:-1]: text for name, text in zip(names, parts, strict=True) if name.startswith("{")}

@@ -22,7 +22,7 @@ Check = Callable[[Any], str | None]
 """Checks a value: None when it is valid, else a description of valid values."""
 
 
-def _whole(minimum: int, maximum: int) -> Check:
+def _make_integer_check(minimum: int, maximum: int) -> Check:
     return lambda value: (
         None
         if type(value) is int and minimum <= value <= maximum
@@ -30,52 +30,56 @@ def _whole(minimum: int, maximum: int) -> Check:
     )
 
 
-def _flag(value: Any) -> str | None:
+def _check_boolean(value: Any) -> str | None:
     return None if isinstance(value, bool) else "yes or no"
 
 
-def _text(value: Any) -> str | None:
+def _check_text(value: Any) -> str | None:
     return None if isinstance(value, str) and len(value) <= 1000 else "a text"
 
 
-def _file(value: Any) -> str | None:
+def _check_file_name(value: Any) -> str | None:
     good = isinstance(value, str) and _FILE.fullmatch(value) and value not in (".", "..")
     return None if good else "the name of a file, without a folder"
 
 
-def _one_of(*values: str) -> Check:
+def _make_choice_check(*values: str) -> Check:
     return lambda value: None if isinstance(value, str) and value.lower() in values else " or ".join(values)
 
 
-def _texts(value: Any) -> str | None:
-    good = isinstance(value, list) and len(value) <= 1000 and all(isinstance(each, str) for each in value)
+def _check_text_list(value: Any) -> str | None:
+    good = (
+        isinstance(value, list) and len(value) <= 1000 and all(isinstance(element, str) for element in value)
+    )
     return None if good else "a list of texts"
 
 
-def _hosts(value: Any) -> str | None:
-    return _texts([value] if isinstance(value, str) else value)
+def _check_hosts(value: Any) -> str | None:
+    return _check_text_list([value] if isinstance(value, str) else value)
 
 
-def _networks(value: Any) -> str | None:
-    if _texts(value):
+def _check_networks(value: Any) -> str | None:
+    if _check_text_list(value):
         return "a list of addresses or networks"
     try:
-        for each in value:
-            ipaddress.ip_network(each, strict=False)
+        for network in value:
+            ipaddress.ip_network(network, strict=False)
     except ValueError:
         return "a list of addresses or networks"
     return None
 
 
-def _leniences(value: Any) -> str | None:
-    return _texts(value) or (None if set(value) <= set(LENIENT) else f"some of {', '.join(LENIENT)}")
+def _check_lenient_options(value: Any) -> str | None:
+    return _check_text_list(value) or (
+        None if set(value) <= set(LENIENT) else f"some of {', '.join(LENIENT)}"
+    )
 
 
 _SIZE = re.compile(r"[0-9]{1,9}[KMkm]")
 _API_VERSION = re.compile(r"[0-9]{1,3}\.[0-9]{1,3}\.[0-9]{1,3}")
 
 
-def _like(pattern: re.Pattern[str], expected: str) -> Check:
+def _make_pattern_check(pattern: re.Pattern[str], expected: str) -> Check:
     return lambda value: None if isinstance(value, str) and pattern.fullmatch(value) else expected
 
 
@@ -93,93 +97,113 @@ _NO_EFFECT = "Has no effect."
 
 def _commands(place: str) -> dict[str, Key]:
     return {
-        "allow": Key(True, _flag, f"Lets uploads contain commands in {place}."),
-        "exceptions": Key([], _texts, "Commands that are allowed all the same, exactly as written."),
+        "allow": Key(True, _check_boolean, f"Lets uploads contain commands in {place}."),
+        "exceptions": Key(
+            [], _check_text_list, "Commands that are allowed all the same, exactly as written."
+        ),
     }
 
 
 KEYS: dict[str, Any] = {
-    "host": Key(["0.0.0.0", "::"], _hosts, "The addresses that the API listens on."),
-    "port": Key(55000, _whole(0, 65535), "The port of the API."),
-    "drop_privileges": Key(True, _flag, _NO_EFFECT),
-    "experimental_features": Key(False, _flag, "Serves the paths below `/experimental`."),
+    "host": Key(["0.0.0.0", "::"], _check_hosts, "The addresses that the API listens on."),
+    "port": Key(55000, _make_integer_check(0, 65535), "The port of the API."),
+    "drop_privileges": Key(True, _check_boolean, _NO_EFFECT),
+    "experimental_features": Key(False, _check_boolean, "Serves the paths below `/experimental`."),
     "max_upload_size": Key(
-        10485760, _whole(0, 1 << 30), "The bytes of a request's body; 0 stands for 1 GiB."
+        10485760, _make_integer_check(0, 1 << 30), "The bytes of a request's body; 0 stands for 1 GiB."
     ),
-    "authentication_pool_size": Key(2, _whole(1, 50), "The passwords that are checked at a time."),
+    "authentication_pool_size": Key(
+        2, _make_integer_check(1, 50), "The passwords that are checked at a time."
+    ),
     "intervals": {
-        "request_timeout": Key(10, _whole(0, 3600), "Seconds that a GET request may take; 0: no limit.")
+        "request_timeout": Key(
+            10, _make_integer_check(0, 3600), "Seconds that a GET request may take; 0: no limit."
+        )
     },
     "https": {
-        "enabled": Key(True, _flag, "Serves the API and the console with TLS."),
-        "key": Key("server.key", _file, "The key in `api/configuration/ssl`."),
+        "enabled": Key(True, _check_boolean, "Serves the API and the console with TLS."),
+        "key": Key("server.key", _check_file_name, "The key in `api/configuration/ssl`."),
         "cert": Key(
-            "server.crt", _file, "The certificate in that folder. The node creates both if none exists."
+            "server.crt",
+            _check_file_name,
+            "The certificate in that folder. The node creates both if none exists.",
         ),
-        "use_ca": Key(False, _flag, "Clients need a certificate."),
-        "ca": Key("ca.crt", _file, "The authority of those certificates, in the same folder."),
+        "use_ca": Key(False, _check_boolean, "Clients need a certificate."),
+        "ca": Key("ca.crt", _check_file_name, "The authority of those certificates, in the same folder."),
         "ssl_protocol": Key(
             "auto",
-            _one_of("auto", "tls", "tlsv1", "tlsv1.1", "tlsv1.2"),
+            _make_choice_check("auto", "tls", "tlsv1", "tlsv1.1", "tlsv1.2"),
             "The oldest version of TLS. `auto` and `tls` mean 1.2.",
         ),
-        "ssl_ciphers": Key("", _text, "The allowed ciphers, in the notation of OpenSSL."),
+        "ssl_ciphers": Key("", _check_text, "The allowed ciphers, in the notation of OpenSSL."),
     },
     "logs": {
         "level": Key(
-            "info", _one_of("disabled", "critical", "error", "warning", "info", "debug", "debug2"), _NO_EFFECT
+            "info",
+            _make_choice_check("disabled", "critical", "error", "warning", "info", "debug", "debug2"),
+            _NO_EFFECT,
         ),
-        "format": Key("plain", _one_of("plain", "json", "plain,json", "json,plain"), _NO_EFFECT),
+        "format": Key("plain", _make_choice_check("plain", "json", "plain,json", "json,plain"), _NO_EFFECT),
         "max_size": {
-            "enabled": Key(False, _flag, _NO_EFFECT),
-            "size": Key("1M", _like(_SIZE, "a size as 500K or 10M"), _NO_EFFECT),
+            "enabled": Key(False, _check_boolean, _NO_EFFECT),
+            "size": Key("1M", _make_pattern_check(_SIZE, "a size as 500K or 10M"), _NO_EFFECT),
         },
     },
     "cors": {
-        "enabled": Key(False, _flag, "Lets pages of other sites call the API."),
-        "source_route": Key("*", _text, "The header `Access-Control-Allow-Origin`."),
-        "expose_headers": Key("*", _text, "The header `Access-Control-Expose-Headers`."),
-        "allow_headers": Key("*", _text, "The header `Access-Control-Allow-Headers`."),
-        "allow_credentials": Key(False, _flag, "Sends the header `Access-Control-Allow-Credentials`."),
+        "enabled": Key(False, _check_boolean, "Lets pages of other sites call the API."),
+        "source_route": Key("*", _check_text, "The header `Access-Control-Allow-Origin`."),
+        "expose_headers": Key("*", _check_text, "The header `Access-Control-Expose-Headers`."),
+        "allow_headers": Key("*", _check_text, "The header `Access-Control-Allow-Headers`."),
+        "allow_credentials": Key(
+            False, _check_boolean, "Sends the header `Access-Control-Allow-Credentials`."
+        ),
     },
     "access": {
-        "max_login_attempts": Key(50, _whole(1, 1_000_000), "Failed log-ins until an address is blocked."),
-        "block_time": Key(300, _whole(1, 86400 * 365), "Seconds of that block."),
-        "max_request_per_minute": Key(
-            300, _whole(0, 10_000_000), "Calls of one user from one address; 0: no limit."
+        "max_login_attempts": Key(
+            50, _make_integer_check(1, 1_000_000), "Failed log-ins until an address is blocked."
         ),
-        "trusted_proxies": Key([], _networks, "Proxies whose `X-Forwarded-For` is accepted.", is_ours=True),
-        "legacy_global_counter": Key(False, _flag, "Counts the calls of all clients together.", is_ours=True),
+        "block_time": Key(300, _make_integer_check(1, 86400 * 365), "Seconds of that block."),
+        "max_request_per_minute": Key(
+            300, _make_integer_check(0, 10_000_000), "Calls of one user from one address; 0: no limit."
+        ),
+        "trusted_proxies": Key(
+            [], _check_networks, "Proxies whose `X-Forwarded-For` is accepted.", is_ours=True
+        ),
+        "legacy_global_counter": Key(
+            False, _check_boolean, "Counts the calls of all clients together.", is_ours=True
+        ),
     },
     "upload_configuration": {
         "remote_commands": {"localfile": _commands("`<localfile>`"), "wodle_command": _commands("`<wodle>`")},
-        "limits": {"eps": {"allow": Key(True, _flag, "Lets uploads change `<limits><eps>`.")}},
-        "agents": {"allow_higher_versions": {"allow": Key(True, _flag, _NO_EFFECT)}},
-        "indexer": {"allow": Key(True, _flag, _NO_EFFECT)},
+        "limits": {"eps": {"allow": Key(True, _check_boolean, "Lets uploads change `<limits><eps>`.")}},
+        "agents": {"allow_higher_versions": {"allow": Key(True, _check_boolean, _NO_EFFECT)}},
+        "indexer": {"allow": Key(True, _check_boolean, _NO_EFFECT)},
         "integrations": {
             "virustotal": {
                 "public_key": {
-                    "allow": Key(True, _flag, _NO_EFFECT),
-                    "minimum_quota": Key(240, _whole(0, 1 << 31), _NO_EFFECT),
+                    "allow": Key(True, _check_boolean, _NO_EFFECT),
+                    "minimum_quota": Key(240, _make_integer_check(0, 1 << 31), _NO_EFFECT),
                 }
             }
         },
     },
     "console": {
-        "enabled": Key(False, _flag, "Serves the console.", is_ours=True),
-        "host": Key([], _hosts, "The addresses of the console; without any, those of the API.", is_ours=True),
-        "port": Key(8443, _whole(0, 65535), "The port of the console.", is_ours=True),
+        "enabled": Key(False, _check_boolean, "Serves the console.", is_ours=True),
+        "host": Key(
+            [], _check_hosts, "The addresses of the console; without any, those of the API.", is_ours=True
+        ),
+        "port": Key(8443, _make_integer_check(0, 65535), "The port of the console.", is_ours=True),
     },
     "compat": {
         "lenient": Key(
             [],
-            _leniences,
+            _check_lenient_options,
             f"Accepts invalid requests of some clients: {', '.join(f'`{name}`' for name in LENIENT)}.",
             is_ours=True,
         ),
         "api_version": Key(
             version.PROTOCOL,
-            _like(_API_VERSION, "a version as 4.14.7"),
+            _make_pattern_check(_API_VERSION, "a version as 4.14.7"),
             "The version in the answer to `GET /`.",
             is_ours=True,
         ),
@@ -188,9 +212,13 @@ KEYS: dict[str, Any] = {
 """Name -> a `Key`, or a group of keys."""
 
 SECURITY_KEYS: dict[str, Any] = {
-    "auth_token_exp_timeout": Key(900, _whole(30, 30 * 86400), "Seconds for which a token is valid."),
+    "auth_token_exp_timeout": Key(
+        900, _make_integer_check(30, 30 * 86400), "Seconds for which a token is valid."
+    ),
     "rbac_mode": Key(
-        "white", _one_of("white", "black"), "`white` forbids all that no policy allows; `black` allows it."
+        "white",
+        _make_choice_check("white", "black"),
+        "`white` forbids all that no policy allows; `black` allows it.",
     ),
 }
 
@@ -204,25 +232,27 @@ class ApiSettings:
 
     def get(self, key: str) -> Any:
         """The value of a dotted name such as `https.enabled`."""
-        found: Any = self.api
+        setting: Any = self.api
         for part in key.split("."):
-            found = found[part]
-        return found
+            setting = setting[part]
+        return setting
 
 
 def read_settings(api: Any, security: Any, api_path: str, security_path: str) -> ApiSettings:
     """Read the settings from two YAML documents (None for a missing file); `ConfigError` with all faults."""
     faults: list[Diagnostic] = []
-    found = ApiSettings(
-        _effective(api, KEYS, api_path, "", faults),
-        _effective(security, SECURITY_KEYS, security_path, "", faults),
+    settings = ApiSettings(
+        _merge_with_defaults(api, KEYS, api_path, "", faults),
+        _merge_with_defaults(security, SECURITY_KEYS, security_path, "", faults),
     )
     if faults:
         raise ConfigError(faults)
-    return found
+    return settings
 
 
-def _effective(given: Any, known: Mapping[str, Any], path: str, key: str, faults: list[Diagnostic]) -> Tree:
+def _merge_with_defaults(
+    given: Any, known: Mapping[str, Any], path: str, key: str, faults: list[Diagnostic]
+) -> Tree:
     if given is None:
         given = {}
     if not isinstance(given, dict):
@@ -238,12 +268,15 @@ def _effective(given: Any, known: Mapping[str, Any], path: str, key: str, faults
             faults.append(
                 Diagnostic(path=path, line=0, found=f"unknown key '{key}{str(name)[:60]}'", expected=expected)
             )
-    return {name: _value(given.get(name), each, path, f"{key}{name}", faults) for name, each in known.items()}
+    return {
+        name: _resolve_setting(given.get(name), definition, path, f"{key}{name}", faults)
+        for name, definition in known.items()
+    }
 
 
-def _value(given: Any, known: Any, path: str, key: str, faults: list[Diagnostic]) -> Any:
+def _resolve_setting(given: Any, known: Any, path: str, key: str, faults: list[Diagnostic]) -> Any:
     if isinstance(known, Mapping):
-        return _effective(given, known, path, f"{key}.", faults)
+        return _merge_with_defaults(given, known, path, f"{key}.", faults)
     default, check, *_ = known
     if given is None:
         return default

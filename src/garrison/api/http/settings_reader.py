@@ -32,20 +32,20 @@ DAYS = 365
 _MIN_TLS = {"tlsv1": ssl.TLSVersion.TLSv1, "tlsv1.1": ssl.TLSVersion.TLSv1_1}
 
 
-def api_yaml(root: Path) -> Path:
+def api_yaml_path(root: Path) -> Path:
     """The path of the API's configuration. A node without this file serves no API."""
     return Home(root).api_yaml
 
 
-def security_yaml(root: Path) -> Path:
+def security_yaml_path(root: Path) -> Path:
     """The path of the initial security configuration."""
     return root / FOLDER / "security" / "security.yaml"
 
 
 def load_settings(root: Path) -> ApiSettings:
     """The settings of the home `root`; `ConfigError` with all faults of both files."""
-    api, security = api_yaml(root), security_yaml(root)
-    return read_settings(_document(api), _document(security), str(api), str(security))
+    api, security = api_yaml_path(root), security_yaml_path(root)
+    return read_settings(_load_yaml(api), _load_yaml(security), str(api), str(security))
 
 
 def load_command_rules(root: Path) -> Mapping[str, Any]:
@@ -57,24 +57,28 @@ def load_command_rules(root: Path) -> Mapping[str, Any]:
     return rules
 
 
-def _document(path: Path) -> Any:
+def _load_yaml(path: Path) -> Any:
     if not path.is_file():
         return None
     try:
         with path.open("rb") as file:
             text = file.read(MAX_FILE_BYTES + 1)
         if len(text) > MAX_FILE_BYTES:
-            raise ConfigError([_fault(path, "the file is too large", f"at most {MAX_FILE_BYTES} bytes")])
+            raise ConfigError(
+                [_make_diagnostic(path, "the file is too large", f"at most {MAX_FILE_BYTES} bytes")]
+            )
         return yaml.safe_load(text)
     except OSError as error:
-        raise ConfigError([_fault(path, error.strerror or str(error), "a readable file")]) from error
+        raise ConfigError(
+            [_make_diagnostic(path, error.strerror or str(error), "a readable file")]
+        ) from error
     except (yaml.YAMLError, UnicodeDecodeError, RecursionError, ValueError) as error:
         mark = getattr(error, "problem_mark", None)
         line = mark.line + 1 if mark is not None else 0
-        raise ConfigError([_fault(path, "not YAML", "key: value", line)]) from error
+        raise ConfigError([_make_diagnostic(path, "not YAML", "key: value", line)]) from error
 
 
-def _fault(path: Path, found: str, expected: str, line: int = 0) -> Diagnostic:
+def _make_diagnostic(path: Path, found: str, expected: str, line: int = 0) -> Diagnostic:
     return Diagnostic(path=str(path), line=line, found=found, expected=expected)
 
 
@@ -87,26 +91,26 @@ def ensure_certificate(root: Path, settings: ApiSettings, now: datetime) -> tupl
     certificate, key = folder / settings.get("https.cert"), folder / settings.get("https.key")
     if not certificate.exists() and not key.exists():
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        certificate_pem, key_pem = _make_certificate(now, _names(settings))
+        certificate_pem, key_pem = _make_certificate(now, _list_certificate_names(settings))
         write_atomic(key, key_pem, 0o400)
         write_atomic(certificate, certificate_pem, 0o400)
     return certificate, key
 
 
-def _names(settings: ApiSettings) -> list[x509.GeneralName]:
+def _list_certificate_names(settings: ApiSettings) -> list[x509.GeneralName]:
     """The names for the certificate: localhost, the host name, and the addresses that the API listens on."""
-    found: list[x509.GeneralName] = [x509.DNSName("localhost")]
+    names: list[x509.GeneralName] = [x509.DNSName("localhost")]
     host = socket.gethostname()
     if re.fullmatch(r"[A-Za-z0-9.-]{1,250}", host) and host != "localhost":
-        found.append(x509.DNSName(host))
-    for each in settings.get("host"):
+        names.append(x509.DNSName(host))
+    for host_setting in settings.get("host"):
         try:
-            address = ipaddress.ip_address(each)
+            address = ipaddress.ip_address(host_setting)
         except ValueError:
             continue
         if not address.is_unspecified:
-            found.append(x509.IPAddress(address))
-    return found
+            names.append(x509.IPAddress(address))
+    return names
 
 
 def _make_certificate(now: datetime, names: list[x509.GeneralName]) -> tuple[bytes, bytes]:
@@ -130,7 +134,7 @@ def _make_certificate(now: datetime, names: list[x509.GeneralName]) -> tuple[byt
     return certificate.public_bytes(serialization.Encoding.PEM), key_pem
 
 
-def tls_context(root: Path, settings: ApiSettings, now: datetime) -> ssl.SSLContext | None:
+def create_tls_context(root: Path, settings: ApiSettings, now: datetime) -> ssl.SSLContext | None:
     """The TLS context of the API's port; None when TLS is off. `ConfigError` when files or settings do not work."""
     if not settings.get("https.enabled"):
         return None
@@ -147,7 +151,7 @@ def tls_context(root: Path, settings: ApiSettings, now: datetime) -> ssl.SSLCont
             context.load_verify_locations(root / FOLDER / "ssl" / settings.get("https.ca"))
             context.verify_mode = ssl.CERT_REQUIRED
     except (ssl.SSLError, OSError) as error:
-        found = f"the API's TLS settings do not work: {error.strerror or error}"
+        message = f"the API's TLS settings do not work: {error.strerror or error}"
         expected = "a certificate with its key (PEM), known ciphers, a readable CA file"
-        raise ConfigError([_fault(certificate, found, expected)]) from error
+        raise ConfigError([_make_diagnostic(certificate, message, expected)]) from error
     return context

@@ -9,8 +9,8 @@ from pathlib import Path
 import orjson
 
 from garrison.api.http import envelope, formats
-from garrison.api.http.listing import ListShape, list_page
-from garrison.api.http.parameters import Parameter, list_options, listing
+from garrison.api.http.listing import ListShape, build_list_page
+from garrison.api.http.parameters import Parameter, list_parameters, parse_list_options
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.core.rpc import Document
@@ -43,7 +43,7 @@ _OWN_REFERENCE = ("source", "external_id", "url")
 
 
 @cache
-def attack_catalog() -> dict[str, list[Document]]:
+def load_attack_catalog() -> dict[str, list[Document]]:
     """Return the items of each list under /mitre, by id. The first call unpacks 7 MB. Callers must not change them."""
     lists: dict[str, list[Document]] = orjson.loads(lzma.decompress(CATALOG.read_bytes()))
     references = [
@@ -60,31 +60,37 @@ def mitre_routes() -> list[Route]:
     """All operations under /mitre."""
     return [
         route(
-            f"GET /mitre/{name}", "mitre:read", f"{name} of ATT&CK", partial(_list, name), query=_query(name)
+            f"GET /mitre/{name}",
+            "mitre:read",
+            f"{name} of ATT&CK",
+            partial(_list_items, name),
+            query=_build_query_parameters(name),
         )
         for name in FIELDS
     ]
 
 
-def _ids_of(name: str) -> str:
+def _ids_parameter_name(name: str) -> str:
     return f"{name.removesuffix('s')}_ids"
 
 
-def _query(name: str) -> list[Parameter]:
-    ids = Parameter(name=_ids_of(name), form=formats.ALPHANUMERIC, is_list=True, about="only these STIX ids")
-    return [] if name == "metadata" else [ids, *listing()]
+def _build_query_parameters(name: str) -> list[Parameter]:
+    ids = Parameter(
+        name=_ids_parameter_name(name), form=formats.ALPHANUMERIC, is_list=True, about="only these STIX ids"
+    )
+    return [] if name == "metadata" else [ids, *list_parameters()]
 
 
-async def _list(name: str, call: Call, api: Api) -> Document:
-    return await api.thread_pool(partial(_page, name, call))
+async def _list_items(name: str, call: Call, api: Api) -> Document:
+    return await api.thread_pool(partial(_build_page, name, call))
 
 
-def _page(name: str, call: Call) -> Document:
-    ids = set(call.values.get(_ids_of(name)) or ())
-    items = [item for item in attack_catalog()[name] if not ids or item["id"] in ids]
+def _build_page(name: str, call: Call) -> Document:
+    ids = set(call.values.get(_ids_parameter_name(name)) or ())
+    items = [item for item in load_attack_catalog()[name] if not ids or item["id"] in ids]
     fields = {field: _KINDS.get(field, FieldKind.TEXT) for field in FIELDS[name].split()}
     shape: ListShape[Document] = ListShape(
         fields=fields, read=dict.get, build=dict, ident="id", is_database=True
     )
-    page = list_page(items, list_options(call.values), shape, call.at)
+    page = build_list_page(items, parse_list_options(call.values), shape, call.at)
     return envelope.list_result(page.items, None, envelope.result_texts(name, "were returned"), page.total)

@@ -6,7 +6,7 @@ from typing import get_args
 
 from garrison.api.agents.routes import NODE
 from garrison.api.http import formats
-from garrison.api.http.parameters import Parameter, flag, listing
+from garrison.api.http.parameters import Parameter, flag_parameter, list_parameters
 from garrison.api.http.routes import Route, route
 from garrison.api.nodes import cluster_views as views
 from garrison.cluster.audit.changes import MAX_KEPT, Kind
@@ -41,29 +41,35 @@ def cluster_routes() -> list[Route]:
             "GET /x/v1/drift",
             READ,
             "differences between nodes",
-            views.drift,
-            query=[flag("all", about="also expected differences")],
+            views.get_drift,
+            query=[flag_parameter("all", about="also expected differences")],
         ),
         route(
             "GET /x/v1/drift/diff",
             READ,
             "difference between a node's file and the cluster's",
-            views.drift_diff,
+            views.get_drift_diff,
             query=[SOME_NODE, FILE],
         ),
         route(
             "GET /x/v1/journal",
             "security:read_config",
             "journal of changes",
-            views.journal,
-            query=[KIND, *listing(maximum=MAX_KEPT)],
+            views.list_journal,
+            query=[KIND, *list_parameters(maximum=MAX_KEPT)],
         ),
-        route("GET /x/v1/config/versions", READ, "pushed configuration", views.versions, query=listing()),
+        route(
+            "GET /x/v1/config/versions",
+            READ,
+            "pushed configuration",
+            views.list_config_versions,
+            query=list_parameters(),
+        ),
         route(
             "GET /x/v1/config/versions/{version}/diff",
             READ,
             "changes in a version",
-            views.version_diff,
+            views.get_version_diff,
             path=[VERSION],
         ),
         route(
@@ -96,7 +102,7 @@ def _placement_routes() -> list[Route]:
             "move the agents of a node to other nodes",
             views.drain,
             path=one,
-            query=[flag("force", about="even when no other node can take them")],
+            query=[flag_parameter("force", about="even when no other node can take them")],
         ),
         route(
             "PUT /x/v1/nodes/{node_id}/undrain",
@@ -112,6 +118,6 @@ def _placement_routes() -> list[Route]:
             WRITE,
             "spread agents evenly",
             views.rebalance,
-            query=[flag("dry_run", about="only report the planned moves"), TOLERANCE],
+            query=[flag_parameter("dry_run", about="only report the planned moves"), TOLERANCE],
         ),
     ]

@@ -11,10 +11,10 @@ from typing import Any
 from garrison.api.http import envelope
 from garrison.api.http.envelope import result_texts
 from garrison.api.http.errors import failure
-from garrison.api.http.listing import list_page, shape_of
-from garrison.api.http.parameters import list_options
+from garrison.api.http.listing import build_list_page, build_list_shape
+from garrison.api.http.parameters import parse_list_options
 from garrison.api.http.routes import Call, Handler
-from garrison.api.nodes.node_views import question_of
+from garrison.api.nodes.node_views import build_request
 from garrison.api.ports import Api
 from garrison.cluster.rpc.configuration import (
     CompareFile,
@@ -33,21 +33,23 @@ from garrison.cluster.rpc.failover import (
 from garrison.cluster.rpc.status import ListChanges, ShowClusterStatus, ShowMinutes
 from garrison.config.settings import without_secrets
 from garrison.core.errors import Refused
-from garrison.core.rpc import TABLE, A, Request, plain
-from garrison.filesync.manifest import kind_of
+from garrison.core.rpc import TABLE, A, Request, to_json_values
+from garrison.filesync.manifest import shared_file_kind
 from garrison.outputs.rpc import ResendDeadLetters, SendTestAlert
 
 Answer = dict[str, Any]
 
 CHANGES = result_texts("changes", "were returned")
-SHAPE_OF_CHANGES = shape_of(["at", "who", "kind", "about", "node"], numbers=["at"])
+SHAPE_OF_CHANGES = build_list_shape(["at", "who", "kind", "about", "node"], numbers=["at"])
 VERSIONS = result_texts("versions", "were returned")
-SHAPE_OF_VERSIONS = shape_of(["number", "who", "at", "message", "back_to", "nodes"], numbers=["number", "at"])
+SHAPE_OF_VERSIONS = build_list_shape(
+    ["number", "who", "at", "message", "back_to", "nodes"], numbers=["number", "at"]
+)
 
 
 def require_on_all_nodes(call: Call, api: Api, action: str) -> None:
     """Error 4000 unless the action is allowed on every live node."""
-    for name in dict.fromkeys([api.cluster.name, *(each.name for each in api.cluster.nodes())]):
+    for name in dict.fromkeys([api.cluster.name, *(node.name for node in api.cluster.nodes())]):
         call.rights.require(action, {"node:id": (name,)})
 
 
@@ -57,45 +59,46 @@ async def run_command(call: Call, api: Api, kind: type[Request[A]], **more: obje
     A refusal without a number becomes status 400, because the caller must act.
     """
     try:
-        return await api.cluster.do(question_of(kind, call, **more), call.who)
+        return await api.cluster.do(build_request(kind, call, **more), call.who)
     except Refused as error:
         if error.code != 1000:
             raise
         raise failure(1000, error.message, status=400) from error
 
 
-def cluster_command(kind: type[Request[object]], action: str = "cluster:read") -> Handler:
+def make_cluster_command_handler(kind: type[Request[object]], action: str = "cluster:read") -> Handler:
     """An operation that runs a command for the whole cluster."""
 
     async def answer(call: Call, api: Api) -> Answer:
         require_on_all_nodes(call, api, action)
-        return envelope.data_result(plain(await run_command(call, api, kind)))
+        return envelope.data_result(to_json_values(await run_command(call, api, kind)))
 
     return answer
 
 
-def node_command(kind: type[Request[object]]) -> Handler:
+def make_node_command_handler(kind: type[Request[object]]) -> Handler:
     """An operation that runs a command on the node in the path."""
 
     async def answer(call: Call, api: Api) -> Answer:
         node = call["node_id"]
         call.rights.require("cluster:restart", {"node:id": (node,)})
-        found = await run_command(call, api, kind, node=node)
-        return envelope.data_result(plain(found), f"{TABLE[kind].name}: {node}")
+        response = await run_command(call, api, kind, node=node)
+        return envelope.data_result(to_json_values(response), f"{TABLE[kind].name}: {node}")
 
     return answer
 
 
-async def drift(call: Call, api: Api) -> Answer:
+async def get_drift(call: Call, api: Api) -> Answer:
     """Differences between nodes; `all` includes the expected ones."""
     require_on_all_nodes(call, api, "cluster:read")
-    found = await run_command(call, api, ShowDrift)
+    report = await run_command(call, api, ShowDrift)
     if not call["all"]:
         settings, files = (
-            tuple(each for each in some if not each.may) for some in (found.settings, found.files)
+            tuple(difference for difference in some if not difference.may)
+            for some in (report.settings, report.files)
         )
-        found = replace(found, settings=settings, files=files)
-    return envelope.data_result(plain(found))
+        report = replace(report, settings=settings, files=files)
+    return envelope.data_result(to_json_values(report))
 
 
 FILES: dict[str, tuple[str, str]] = {
@@ -105,11 +108,11 @@ FILES: dict[str, tuple[str, str]] = {
 }
 
 
-async def drift_diff(call: Call, api: Api) -> Answer:
+async def get_drift_diff(call: Call, api: Api) -> Answer:
     """The difference between a node's file and the cluster's. It needs the right to read the file."""
     require_on_all_nodes(call, api, "cluster:read")
     path = call["file"]
-    kind, parts = kind_of(path), path.split("/")
+    kind, parts = shared_file_kind(path), path.split("/")
     if kind == "groups":
         call.rights.require("group:read", {"group:id": (parts[2],)})
     elif kind == "vulnerabilities" and not call.rights.allows_all("syscollector:read", "agent:id"):
@@ -117,43 +120,45 @@ async def drift_diff(call: Call, api: Api) -> Answer:
     elif kind in FILES:
         action, resource = FILES[kind]
         call.rights.require(action, {resource: (parts[-1],)})
-    return envelope.data_result(plain(await run_command(call, api, CompareFile)))
+    return envelope.data_result(to_json_values(await run_command(call, api, CompareFile)))
 
 
-async def journal(call: Call, api: Api) -> Answer:
+async def list_journal(call: Call, api: Api) -> Answer:
     """The journal of changes, newest first."""
     call.rights.require("security:read_config")
-    found = await run_command(call, api, ListChanges)
+    changes = await run_command(call, api, ListChanges)
     if call["kind"]:
-        found = [each for each in found if each.kind in call["kind"]]
-    page = list_page(plain(found), list_options(call.values), SHAPE_OF_CHANGES, call.at)
+        changes = [change for change in changes if change.kind in call["kind"]]
+    page = build_list_page(
+        to_json_values(changes), parse_list_options(call.values), SHAPE_OF_CHANGES, call.at
+    )
     return envelope.list_result(page.items, None, CHANGES, page.total)
 
 
-async def versions(call: Call, api: Api) -> Answer:
+async def list_config_versions(call: Call, api: Api) -> Answer:
     """The versions of the pushed configuration, newest first, without their texts."""
     require_on_all_nodes(call, api, "cluster:read")
-    rows = plain(await run_command(call, api, ListConfigVersions))
-    found = [{name: value for name, value in row.items() if name != "text"} for row in rows]
-    page = list_page(found, list_options(call.values), SHAPE_OF_VERSIONS, call.at)
+    rows = to_json_values(await run_command(call, api, ListConfigVersions))
+    summaries = [{name: value for name, value in row.items() if name != "text"} for row in rows]
+    page = build_list_page(summaries, parse_list_options(call.values), SHAPE_OF_VERSIONS, call.at)
     return envelope.list_result(page.items, None, VERSIONS, page.total)
 
 
-async def version_diff(call: Call, api: Api) -> Answer:
+async def get_version_diff(call: Call, api: Api) -> Answer:
     """The changes in one version. Secret options are never pushed, but arguments of commands may hold secrets."""
     require_on_all_nodes(call, api, "cluster:read")
     number = int(call["version"])
-    found = await run_command(call, api, CompareVersions, new=number)
-    return envelope.data_result({"version": number, "diff": without_secrets(found.text)})
+    comparison = await run_command(call, api, CompareVersions, new=number)
+    return envelope.data_result({"version": number, "diff": without_secrets(comparison.text)})
 
 
-drain = node_command(DrainNode)
-undrain = node_command(UndrainNode)
-resend_dead_letters = node_command(ResendDeadLetters)
-test_output = node_command(SendTestAlert)
-promote = node_command(PromoteNode)
-step_down = cluster_command(StepDown, "cluster:restart")
-rebalance = cluster_command(Rebalance, "cluster:restart")
-history = cluster_command(ShowMinutes)
-topology = cluster_command(ShowClusterStatus)
-failover = cluster_command(ShowFailover)
+drain = make_node_command_handler(DrainNode)
+undrain = make_node_command_handler(UndrainNode)
+resend_dead_letters = make_node_command_handler(ResendDeadLetters)
+test_output = make_node_command_handler(SendTestAlert)
+promote = make_node_command_handler(PromoteNode)
+step_down = make_cluster_command_handler(StepDown, "cluster:restart")
+rebalance = make_cluster_command_handler(Rebalance, "cluster:restart")
+history = make_cluster_command_handler(ShowMinutes)
+topology = make_cluster_command_handler(ShowClusterStatus)
+failover = make_cluster_command_handler(ShowFailover)

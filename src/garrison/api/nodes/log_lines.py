@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
 
-from garrison.api.http.listing import shape_of
+from garrison.api.http.listing import build_list_shape
 
 MAX_LINES = 2000
 MAX_BYTES = 2 << 20
@@ -25,23 +25,25 @@ MAX_LIMIT = 500
 """Lines of a page, as in 4.x."""
 
 LEVELS = ("critical", "debug", "debug2", "error", "info", "warning")
-SHAPE = shape_of(["timestamp", "tag", "level", "description"], order="-timestamp")
+SHAPE = build_list_shape(["timestamp", "tag", "level", "description"], order="-timestamp")
 
 _LINE = re.compile(r"(\d{4}/\d\d/\d\d \d\d:\d\d:\d\d) (\S{1,100}?)(?:\[\d+\])?: (?:(\w+): )?(.*)", re.DOTALL)
 
 
 def read_lines(text: str) -> list[dict[str, Any]]:
     """The items in the last part of a log, in its order. An incomplete first line is left out."""
-    found: list[dict[str, Any]] = []
+    entries: list[dict[str, Any]] = []
     for line in text.splitlines()[-MAX_LINES:]:
-        if (match := _LINE.fullmatch(line)) is not None and (item := _item(*match.groups())) is not None:
-            found.append(item)
-        elif found:
-            found[-1]["description"] += f"\n{line}"
-    return found
+        if (match := _LINE.fullmatch(line)) is not None and (
+            item := _build_log_entry(*match.groups())
+        ) is not None:
+            entries.append(item)
+        elif entries:
+            entries[-1]["description"] += f"\n{line}"
+    return entries
 
 
-def _item(at: str, tag: str, level: str | None, text: str) -> dict[str, Any] | None:
+def _build_log_entry(at: str, tag: str, level: str | None, text: str) -> dict[str, Any] | None:
     try:
         moment = datetime.strptime(at, "%Y/%m/%d %H:%M:%S").astimezone(UTC)
     except (ValueError, OverflowError):
@@ -57,21 +59,23 @@ def _item(at: str, tag: str, level: str | None, text: str) -> dict[str, Any] | N
     }
 
 
-def filtered(items: Iterable[dict[str, Any]], tag: str | None, level: str | None) -> list[dict[str, Any]]:
+def filter_log_entries(
+    items: Iterable[dict[str, Any]], tag: str | None, level: str | None
+) -> list[dict[str, Any]]:
     """The items with the given tag and level; None accepts all."""
     return [
-        each
-        for each in items
-        if (tag is None or each["tag"].lower() == tag) and (level is None or each["level"] == level)
+        entry
+        for entry in items
+        if (tag is None or entry["tag"].lower() == tag) and (level is None or entry["level"] == level)
     ]
 
 
-def summary(items: Iterable[dict[str, Any]]) -> list[dict[str, dict[str, int]]]:
+def count_by_tag_and_level(items: Iterable[dict[str, Any]]) -> list[dict[str, dict[str, int]]]:
     """Number of lines by tag and level."""
-    found: dict[str, dict[str, int]] = {}
-    for each in items:
+    counts_by_tag: dict[str, dict[str, int]] = {}
+    for entry in items:
         words = dict.fromkeys(("all", "info", "error", "critical", "warning", "debug"), 0)
-        of_tag = found.setdefault(each["tag"], words)
+        of_tag = counts_by_tag.setdefault(entry["tag"], words)
         of_tag["all"] += 1
-        of_tag["debug" if each["level"] == "debug2" else each["level"]] += 1
-    return [{tag: found[tag]} for tag in sorted(found)]
+        of_tag["debug" if entry["level"] == "debug2" else entry["level"]] += 1
+    return [{tag: counts_by_tag[tag]} for tag in sorted(counts_by_tag)]

@@ -29,14 +29,16 @@ ANSWER_BOUNDS_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0
 """Upper bounds of the buckets of answer times. Fewer make percentiles coarser; more add series."""
 
 
-def one(name: str, about: str, value: float, kind: str = "gauge") -> Metric:
+def unlabeled_metric(name: str, about: str, value: float, kind: str = "gauge") -> Metric:
     """A metric without labels. The name of a counter must end in `_total`."""
     metric = Metric(name.removesuffix("_total"), about, kind)
     metric.add_sample(name, {}, value)
     return metric
 
 
-def by(label: str, name: str, about: str, values: Mapping[Any, float], kind: str = "gauge") -> Metric:
+def labeled_metric(
+    label: str, name: str, about: str, values: Mapping[Any, float], kind: str = "gauge"
+) -> Metric:
     """A metric with one value for each value of a label."""
     metric = Metric(name.removesuffix("_total"), about, kind)
     for key, value in values.items():
@@ -44,7 +46,9 @@ def by(label: str, name: str, about: str, values: Mapping[Any, float], kind: str
     return metric
 
 
-def histogram(name: str, about: str, bounds: Sequence[float], counts: Sequence[int], total: float) -> Metric:
+def histogram_metric(
+    name: str, about: str, bounds: Sequence[float], counts: Sequence[int], total: float
+) -> Metric:
     """A histogram of times. `counts` has one more place than `bounds` for longer times; `total` is the sum of all
     times."""
     ends = [*(f"{bound:g}" for bound in bounds), "+Inf"]
@@ -59,34 +63,38 @@ def encode_metrics(metrics: Iterable[Metric]) -> bytes:
 def node_metrics(report: MetricFigures) -> list[Metric]:
     """The metrics in a node's answer to `ShowMetrics`."""
     return [
-        *_of_node(report),
-        *_of_resources(report),
-        *_of_events(report),
-        *_of_cluster(report),
-        *_of_outputs(report.status.outputs),
+        *_build_status_metrics(report),
+        *_build_resource_metrics(report),
+        *_build_event_metrics(report),
+        *_build_cluster_metrics(report),
+        *_build_output_metrics(report.status.outputs),
     ]
 
 
-def _of_node(report: MetricFigures) -> list[Metric]:
-    parts = {each.name: each.running for each in report.status.parts}
+def _build_status_metrics(report: MetricFigures) -> list[Metric]:
+    parts = {part.name: part.running for part in report.status.parts}
     return [
-        by(
+        labeled_metric(
             "version", "garrison_build_info", "The version of Garrison; always 1.", {report.status.version: 1}
         ),
-        one("garrison_start_time_seconds", "Start of the node, in seconds since 1970.", report.started_at),
-        one(
+        unlabeled_metric(
+            "garrison_start_time_seconds", "Start of the node, in seconds since 1970.", report.started_at
+        ),
+        unlabeled_metric(
             "garrison_accepting_agents",
             "Whether the node takes new connections of agents.",
             report.status.open,
         ),
-        one("garrison_alarms", "Critical problems of this node.", len(report.status.alarms)),
-        one("garrison_ready", "Whether agents and tools are served.", report.status.ready),
-        one("garrison_connections", "Agents that are connected to this node.", report.status.agents),
-        one("garrison_waiting_agents", "Agents in the admission queue.", report.status.waiting),
-        one("garrison_rules", "Rules that are in use.", report.status.rules),
-        one("garrison_problems", "Problems of this node.", len(report.status.problems)),
-        by("part", "garrison_part_running", "Whether a part of the node runs.", parts),
-        by(
+        unlabeled_metric("garrison_alarms", "Critical problems of this node.", len(report.status.alarms)),
+        unlabeled_metric("garrison_ready", "Whether agents and tools are served.", report.status.ready),
+        unlabeled_metric(
+            "garrison_connections", "Agents that are connected to this node.", report.status.agents
+        ),
+        unlabeled_metric("garrison_waiting_agents", "Agents in the admission queue.", report.status.waiting),
+        unlabeled_metric("garrison_rules", "Rules that are in use.", report.status.rules),
+        unlabeled_metric("garrison_problems", "Problems of this node.", len(report.status.problems)),
+        labeled_metric("part", "garrison_part_running", "Whether a part of the node runs.", parts),
+        labeled_metric(
             "level",
             "garrison_logged_total",
             "Warnings and errors in the node's log.",
@@ -96,19 +104,21 @@ def _of_node(report: MetricFigures) -> list[Metric]:
     ]
 
 
-def _of_resources(report: MetricFigures) -> list[Metric]:
+def _build_resource_metrics(report: MetricFigures) -> list[Metric]:
     free = {folder: free for folder, (free, size) in report.disks.items() if size}
     sizes = {folder: report.disks[folder][1] for folder in free}
     return [
-        by("folder", "garrison_disk_free_bytes", "Free space of the file system of a folder.", free),
-        by("folder", "garrison_disk_size_bytes", "Size of the file system of a folder.", sizes),
-        by(
+        labeled_metric(
+            "folder", "garrison_disk_free_bytes", "Free space of the file system of a folder.", free
+        ),
+        labeled_metric("folder", "garrison_disk_size_bytes", "Size of the file system of a folder.", sizes),
+        labeled_metric(
             "process",
             "garrison_resident_memory_bytes",
             "Resident memory of the node and its children.",
             report.resident_bytes,
         ),
-        by(
+        labeled_metric(
             "kind",
             "garrison_host_memory_bytes",
             "Total and available memory of the host.",
@@ -117,7 +127,7 @@ def _of_resources(report: MetricFigures) -> list[Metric]:
     ]
 
 
-def _of_events(report: MetricFigures) -> list[Metric]:
+def _build_event_metrics(report: MetricFigures) -> list[Metric]:
     events, alerts = report.status.events, report.alerts
     levels = {level: count for level, count in enumerate(alerts.levels) if level}
     stages = {
@@ -127,63 +137,71 @@ def _of_events(report: MetricFigures) -> list[Metric]:
         "written": sum(alerts.waits),
     }
     return [
-        by(
+        labeled_metric(
             "stage",
             "garrison_events_total",
             "Events by stage: alerted and written are alerts.",
             stages,
             "counter",
         ),
-        by("level", "garrison_alerts_total", "Alerts by the level of their rule.", levels, "counter"),
-        one("garrison_events_waiting", "Events in the queue of the analysis.", report.status.unjudged),
-        one(
+        labeled_metric(
+            "level", "garrison_alerts_total", "Alerts by the level of their rule.", levels, "counter"
+        ),
+        unlabeled_metric(
+            "garrison_events_waiting", "Events in the queue of the analysis.", report.status.unjudged
+        ),
+        unlabeled_metric(
             "garrison_outputs_waiting_bytes",
             "Bytes that wait to be written to outputs.",
             report.waiting_bytes,
         ),
-        histogram(
+        histogram_metric(
             "garrison_alert_latency_seconds",
             "Time from an event's arrival until its alert is written.",
             BOUNDS_S,
             alerts.waits,
             alerts.waited_s,
         ),
-        one("garrison_failed_total", "Events that could not be analyzed.", report.status.failed, "counter"),
-        one(
+        unlabeled_metric(
+            "garrison_failed_total", "Events that could not be analyzed.", report.status.failed, "counter"
+        ),
+        unlabeled_metric(
             "garrison_lost_total",
             "Events that were lost with a process that ended.",
             report.status.lost,
             "counter",
         ),
-        by(
+        labeled_metric(
             "kind",
             "garrison_dropped_total",
             "Things that were dropped, cut or refused at a limit.",
             report.status.dropped,
             "counter",
         ),
-        one(
+        unlabeled_metric(
             "garrison_budget_waits_total",
             "Times that a sender was over a budget.",
             report.status.budget_waits,
             "counter",
         ),
-        one("garrison_unfinished_total", "Events that took too long.", report.status.unfinished, "counter"),
-        by(
+        unlabeled_metric(
+            "garrison_unfinished_total", "Events that took too long.", report.status.unfinished, "counter"
+        ),
+        labeled_metric(
             "outcome",
             "garrison_responses_total",
             "Active responses ordered by rules, by outcome.",
             report.status.responses,
             "counter",
         ),
-        by(
+        labeled_metric(
             "reason",
             "garrison_host_drops_total",
             "Messages about hosts, answers to them, and alerts about vulnerabilities that were dropped.",
             report.status.host_drops,
             "counter",
         ),
-        by(
+        labeled_metric(
             "memory",
             "garrison_forgotten_total",
             "Entries that bounded memory dropped.",
@@ -193,48 +211,56 @@ def _of_events(report: MetricFigures) -> list[Metric]:
     ]
 
 
-def _of_outputs(outputs: Sequence[OutputStatus]) -> list[Metric]:
+def _build_output_metrics(outputs: Sequence[OutputStatus]) -> list[Metric]:
     def metric(name: str, about: str, read: Callable[[OutputStatus], float]) -> Metric:
         kind = "counter" if name.endswith("_total") else "gauge"
-        return by(
-            "output", f"garrison_output_{name}", about, {each.name: read(each) for each in outputs}, kind
+        return labeled_metric(
+            "output",
+            f"garrison_output_{name}",
+            about,
+            {output.name: read(output) for output in outputs},
+            kind,
         )
 
     return [
-        metric("up", "Whether the last try of an output worked.", lambda each: each.state != "failing"),
-        metric("lag_seconds", "Age of the oldest alert that is not delivered.", lambda each: each.lag_s),
+        metric("up", "Whether the last try of an output worked.", lambda output: output.state != "failing"),
+        metric("lag_seconds", "Age of the oldest alert that is not delivered.", lambda output: output.lag_s),
         metric(
             "lag_bytes",
             "Bytes of the alert files that an output has not delivered.",
-            lambda each: each.lag_bytes,
+            lambda output: output.lag_bytes,
         ),
-        metric("delivered_total", "Alerts that the destination accepted.", lambda each: each.delivered),
+        metric("delivered_total", "Alerts that the destination accepted.", lambda output: output.delivered),
         metric(
             "dead_letters_total",
             "Alerts that the destination refused permanently.",
-            lambda each: each.refused,
+            lambda output: output.refused,
         ),
-        metric("failures_total", "Tries that failed and are repeated.", lambda each: each.failures),
+        metric("failures_total", "Tries that failed and are repeated.", lambda output: output.failures),
     ]
 
 
-def _of_cluster(report: MetricFigures) -> list[Metric]:
+def _build_cluster_metrics(report: MetricFigures) -> list[Metric]:
     return [
-        by("status", "garrison_agents", "Agents of the cluster by state.", report.agents_by_status),
-        one("garrison_master", "Whether this node is the master.", report.is_master),
-        one(
+        labeled_metric(
+            "status", "garrison_agents", "Agents of the cluster by state.", report.agents_by_status
+        ),
+        unlabeled_metric("garrison_master", "Whether this node is the master.", report.is_master),
+        unlabeled_metric(
             "garrison_lease_changes_total",
             "Changes of the master that this node saw.",
             report.lease_changes,
             "counter",
         ),
-        one(
+        unlabeled_metric(
             "garrison_engine_connected",
             "Whether the node is connected to a member of the cluster engine.",
             report.status.engine == "connected",
         ),
-        one("garrison_engine_takes_writes", "Whether the engine has a majority.", report.takes_writes),
-        by(
+        unlabeled_metric(
+            "garrison_engine_takes_writes", "Whether the engine has a majority.", report.takes_writes
+        ),
+        labeled_metric(
             "member",
             "garrison_engine_lag",
             "Entries that a live member of the engine is behind.",
@@ -249,10 +275,12 @@ def api_metrics(
     """The metrics of the API itself; `times` are counts for the buckets of ANSWER_BOUNDS_S."""
     by_status = dict(sorted(answers.items()))
     return [
-        by("status", "garrison_api_answers_total", "Answers by status.", by_status, "counter"),
-        histogram(
+        labeled_metric("status", "garrison_api_answers_total", "Answers by status.", by_status, "counter"),
+        histogram_metric(
             "garrison_api_answer_seconds", "Time until an answer began.", ANSWER_BOUNDS_S, times, seconds
         ),
-        one("garrison_api_connections", "Connections to the API's port.", connections),
-        one("garrison_api_failed_logins_total", "Log-ins that were refused.", failed_logins, "counter"),
+        unlabeled_metric("garrison_api_connections", "Connections to the API's port.", connections),
+        unlabeled_metric(
+            "garrison_api_failed_logins_total", "Log-ins that were refused.", failed_logins, "counter"
+        ),
     ]

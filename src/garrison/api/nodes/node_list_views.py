@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, ResultTexts, result_texts
-from garrison.api.http.errors import failure, translated
-from garrison.api.http.listing import list_page, shape_of
-from garrison.api.http.parameters import list_options
+from garrison.api.http.errors import failure, to_api_error
+from garrison.api.http.listing import build_list_page, build_list_shape
+from garrison.api.http.parameters import parse_list_options
 from garrison.api.http.routes import Call, Handler
-from garrison.api.nodes.node_views import Answer, node_facts, reload_item
+from garrison.api.nodes.node_views import Answer, format_reload_result, node_facts
 from garrison.api.ports import Api
 from garrison.api.rpc import (
     DigestRuleset,
@@ -32,12 +32,12 @@ RESTART = "cluster:read cluster:restart"
 """The rights for a restart or a reload of a node."""
 
 
-SHAPE_OF_NODES = shape_of(["name", "type", "version", "ip", "node_type", "status"])
+SHAPE_OF_NODES = build_list_shape(["name", "type", "version", "ip", "node_type", "status"])
 
 
-def _chosen_nodes(call: Call, api: Api, actions: str, failures: Failures) -> list[NodeInfo]:
+def _select_permitted_nodes(call: Call, api: Api, actions: str, failures: Failures) -> list[NodeInfo]:
     """The nodes of `nodes_list`, or all nodes, on which the caller has every right in `actions`; by name."""
-    nodes = {each.name: each for each in sorted(api.cluster.nodes(), key=lambda each: each.name)}
+    nodes = {node.name: node for node in sorted(api.cluster.nodes(), key=lambda node: node.name)}
     names: Sequence[str] = sorted(call["nodes_list"]) or list(nodes)
     for action in actions.split():
         if call["nodes_list"]:
@@ -56,7 +56,7 @@ def require_cluster(api: Api) -> None:
         raise failure(3013)
 
 
-def all_nodes_view(
+def make_all_nodes_handler(
     request: Request[A], actions: str, make: Callable[[str, A], Answer], texts: ResultTexts
 ) -> Handler:
     """An operation that asks several nodes at once and joins their answers. Nodes that do not answer are failures."""
@@ -64,46 +64,48 @@ def all_nodes_view(
     async def answer(call: Call, api: Api) -> Answer:
         require_cluster(api)
         failures = Failures()
-        nodes = _chosen_nodes(call, api, actions, failures)
-        answers, errors = await api.cluster.call_all([each.name for each in nodes], request)
+        nodes = _select_permitted_nodes(call, api, actions, failures)
+        answers, errors = await api.cluster.call_all([node.name for node in nodes], request)
         for name, error in errors.items():
-            fault, is_away = translated(error), isinstance(error, CoordinationError)
+            fault, is_away = to_api_error(error), isinstance(error, CoordinationError)
             failures.add(name, 3023 if is_away else fault.code or 1000, "" if is_away else fault.detail)
-        return envelope.list_result([make(name, said) for name, said in answers.items()], failures, texts)
+        return envelope.list_result(
+            [make(name, response) for name, response in answers.items()], failures, texts
+        )
 
     return answer
 
 
-async def nodes(call: Call, api: Api) -> Answer:
+async def list_nodes(call: Call, api: Api) -> Answer:
     """The live nodes."""
     require_cluster(api)
     failures = Failures()
-    found = [
+    node_items = [
         {
-            "name": each.name,
-            "type": each.type,
-            "version": each.version,
-            "ip": each.address,
-            "node_type": each.type,
+            "name": node.name,
+            "type": node.type,
+            "version": node.version,
+            "ip": node.address,
+            "node_type": node.type,
             "status": "connected",
         }
-        for each in _chosen_nodes(call, api, "cluster:read", failures)
-        if call["type"] in (None, each.type)
+        for node in _select_permitted_nodes(call, api, "cluster:read", failures)
+        if call["type"] in (None, node.type)
     ]
-    page = list_page(found, list_options(call.values), SHAPE_OF_NODES, call.at)
+    page = build_list_page(node_items, parse_list_options(call.values), SHAPE_OF_NODES, call.at)
     return envelope.list_result(page.items, failures, NODES, page.total)
 
 
-async def health(call: Call, api: Api) -> Answer:
+async def get_health(call: Call, api: Api) -> Answer:
     """The synchronization state of each node."""
     require_cluster(api)
     failures = Failures()
-    names = [each.name for each in _chosen_nodes(call, api, "cluster:read", failures)]
+    names = [node.name for node in _select_permitted_nodes(call, api, "cluster:read", failures)]
     if not names:
         return envelope.list_result([], failures, NODES)
     reports = (await api.cluster.do(ShowHealth(names), call.who)).nodes
     by_name = sorted(reports, key=lambda report: report.name)
-    return envelope.list_result([health_item(each) for each in by_name], failures, NODES)
+    return envelope.list_result([health_item(node_health) for node_health in by_name], failures, NODES)
 
 
 NEVER = "n/a"
@@ -128,21 +130,21 @@ def health_item(report: NodeHealth) -> Answer:
         "status": {
             "last_keep_alive": report.last_keep_alive or NEVER,
             "sync_integrity_free": True,
-            "last_check_integrity": _period(check, "_master"),
+            "last_check_integrity": _format_period(check, "_master"),
             "last_sync_integrity": {
-                **_period(sync, "_master"),
+                **_format_period(sync, "_master"),
                 "total_extra_valid": 0,
                 "total_files": {"missing": missing, "shared": shared, "extra": extra, "extra_valid": 0},
             },
             "sync_agent_info_free": True,
-            "last_sync_agentinfo": {**_period(None, "_master"), **never},
-            "last_sync_agentgroup": {**_period(None, ""), **never},
-            "last_sync_full_agentgroup": {**_period(None, ""), **never},
+            "last_sync_agentinfo": {**_format_period(None, "_master"), **never},
+            "last_sync_agentgroup": {**_format_period(None, ""), **never},
+            "last_sync_full_agentgroup": {**_format_period(None, ""), **never},
         },
     }
 
 
-def _period(found: SyncPeriod | None, end: str) -> Answer:
+def _format_period(found: SyncPeriod | None, end: str) -> Answer:
     return {
         f"date_start{end}": found.start if found else NEVER,
         f"date_end{end}": found.end if found else NEVER,
@@ -156,36 +158,36 @@ async def status(call: Call, api: Api) -> Answer:
     return envelope.data_result({"enabled": word, "running": word})
 
 
-async def local_info(call: Call, api: Api) -> Answer:
+async def get_local_info(call: Call, api: Api) -> Answer:
     """The called node."""
     require_cluster(api)
     call.rights.require("cluster:read", node_facts(api.cluster.name))
-    own = next((each.type for each in api.cluster.nodes() if each.name == api.cluster.name), "worker")
+    own = next((node.type for node in api.cluster.nodes() if node.name == api.cluster.name), "worker")
     item = {"node": api.cluster.name, "cluster": api.cluster.cluster_name, "type": own}
     return envelope.list_result([item], None, NODES)
 
 
-async def local_config(call: Call, api: Api) -> Answer:
+async def get_local_config(call: Call, api: Api) -> Answer:
     """The cluster section of the called node."""
     require_cluster(api)
     call.rights.require("cluster:read", node_facts(api.cluster.name))
-    found = await api.cluster.ask(api.cluster.name, ShowLiveConfiguration("com", "cluster"))
-    return envelope.list_result([found], None, result_texts("configurations", "were returned"))
+    cluster_config = await api.cluster.ask(api.cluster.name, ShowLiveConfiguration("com", "cluster"))
+    return envelope.list_result([cluster_config], None, result_texts("configurations", "were returned"))
 
 
 async def restart_nodes(call: Call, api: Api) -> Answer:
     """Restart nodes: the called one is the last, so that it can answer."""
     require_cluster(api)
     texts, failures = result_texts("nodes", "were told to restart"), Failures()
-    chosen = [each.name for each in _chosen_nodes(call, api, RESTART, failures)]
+    chosen = [node.name for node in _select_permitted_nodes(call, api, RESTART, failures)]
     if not chosen and not len(failures):
         raise failure(4000, "you may not restart any node")
     ordered = [name for name in chosen if name != api.cluster.name]
     if chosen:
         await api.cluster.note("restart asked", ", ".join(chosen), call.who)
-    found = await api.cluster.call_all(ordered, RestartManager())
-    done = list(found.answers)
-    for name in found.failures:
+    responses = await api.cluster.call_all(ordered, RestartManager())
+    done = list(responses.answers)
+    for name in responses.failures:
         failures.add(name, 3023)
     if api.cluster.name in chosen:
         await api.cluster.ask(api.cluster.name, RestartManager())
@@ -193,15 +195,15 @@ async def restart_nodes(call: Call, api: Api) -> Answer:
     return envelope.list_result(sorted(done), failures, texts)
 
 
-reload_nodes = all_nodes_view(
+reload_nodes = make_all_nodes_handler(
     ReloadManager(),
     RESTART,
-    lambda name, said: reload_item(name, said.items),
+    lambda name, said: format_reload_result(name, said.items),
     result_texts("nodes", "were reloaded"),
 )
 
 
-validate_nodes = all_nodes_view(
+validate_nodes = make_all_nodes_handler(
     ValidateConfiguration(),
     "cluster:read",
     lambda name, said: {"name": name, "status": "OK"},
@@ -209,7 +211,7 @@ validate_nodes = all_nodes_view(
 )
 
 
-api_config_nodes = all_nodes_view(
+api_config_nodes = make_all_nodes_handler(
     ShowApiSettings(),
     "cluster:read_api_config",
     lambda name, said: {"node_name": name, "node_api_config": said},
@@ -217,19 +219,19 @@ api_config_nodes = all_nodes_view(
 )
 
 
-async def ruleset_synced(call: Call, api: Api) -> Answer:
+async def get_ruleset_sync_status(call: Call, api: Api) -> Answer:
     """Whether the custom rules, decoders and lists of each node equal the master's."""
     require_cluster(api)
     failures = Failures()
-    infos = _chosen_nodes(call, api, "cluster:read", failures)
-    master = next((each.name for each in api.cluster.nodes() if each.type == "master"), None)
-    asked = dict.fromkeys([*(each.name for each in infos), *([master] if master else [])])
-    found, errors = await api.cluster.call_all(list(asked), DigestRuleset())
-    truth = found.get(master) if master is not None else None
+    infos = _select_permitted_nodes(call, api, "cluster:read", failures)
+    master = next((node.name for node in api.cluster.nodes() if node.type == "master"), None)
+    asked = dict.fromkeys([*(node.name for node in infos), *([master] if master else [])])
+    digests, errors = await api.cluster.call_all(list(asked), DigestRuleset())
+    truth = digests.get(master) if master is not None else None
     items = []
-    for each in infos:
-        if each.name in errors:
-            failures.add(each.name, 3023)
+    for node in infos:
+        if node.name in errors:
+            failures.add(node.name, 3023)
         else:
-            items.append({"name": each.name, "synced": found[each.name] == truth})
+            items.append({"name": node.name, "synced": digests[node.name] == truth})
     return envelope.list_result(items, failures, NODES)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from garrison.api.agents.routes import COMPONENT, CONFIGURATION, NODE, RAW
 from garrison.api.http import formats
-from garrison.api.http.parameters import Parameter, flag, listing
+from garrison.api.http.parameters import Parameter, flag_parameter, list_parameters
 from garrison.api.http.routes import OCTETS, RESULT, XML, Body, Handler, Route, route
 from garrison.api.nodes import log_lines, node_list_views
 from garrison.api.nodes import node_views as views
@@ -45,7 +45,7 @@ SOME_DAEMONS = Parameter(name="daemons_list", choices=DAEMONS, is_list=True, def
 LOGS = (
     Parameter(name="tag", form=formats.SYMBOLS),
     Parameter(name="level", choices=log_lines.LEVELS),
-    *listing(maximum=log_lines.MAX_LIMIT),
+    *list_parameters(maximum=log_lines.MAX_LIMIT),
 )
 UPLOAD = Body(content_type=OCTETS)
 
@@ -67,11 +67,11 @@ _NODE_QUERIES: tuple[tuple[str, type[Request[ItemList]], tuple[Parameter, ...], 
 
 def node_routes() -> list[Route]:
     """All operations on nodes."""
-    found = [route("GET /", "", "who answers", views.root, has_time_limit=False)]
+    routes = [route("GET /", "", "who answers", views.get_api_info, has_time_limit=False)]
     for end, question, query, what, is_old in _NODE_QUERIES:
-        more = [flag("distinct")] if end == "configuration" else []
+        more = [flag_parameter("distinct")] if end == "configuration" else []
         types = (RESULT, XML) if RAW in query else (RESULT,)
-        found.append(
+        routes.append(
             route(
                 f"GET /manager/{end}",
                 "manager:read",
@@ -82,7 +82,7 @@ def node_routes() -> list[Route]:
                 is_deprecated=is_old,
             )
         )
-        found.append(
+        routes.append(
             route(
                 f"GET /cluster/{{node_id}}/{end}",
                 "cluster:read",
@@ -94,25 +94,25 @@ def node_routes() -> list[Route]:
                 is_deprecated=is_old,
             )
         )
-    return [*found, *_manager(), *_cluster()]
+    return [*routes, *_build_manager_routes(), *_build_cluster_routes()]
 
 
-def _live(where: str, action: str, handler: Handler, path: list[Parameter]) -> Route:
+def _build_live_config_route(where: str, action: str, handler: Handler, path: list[Parameter]) -> Route:
     line = f"GET {where}/configuration/{{component}}/{{configuration}}"
     return route(
         line, action, "running configuration of its services", handler, path=[*path, COMPONENT, CONFIGURATION]
     )
 
 
-def _manager() -> list[Route]:
+def _build_manager_routes() -> list[Route]:
     both = "manager:read manager:restart"
     return [
-        _live("/manager", "manager:read", views.live_config_of(True), []),
+        _build_live_config_route("/manager", "manager:read", views.make_live_config_handler(True), []),
         route(
             "PUT /manager/configuration",
             "manager:update_config",
             "another ossec.conf",
-            views.configuration_upload(True),
+            views.make_config_upload_handler(True),
             body=UPLOAD,
         ),
         route(
@@ -125,38 +125,44 @@ def _manager() -> list[Route]:
             "PUT /manager/restart",
             both,
             "restart this node",
-            views.restart_own,
+            views.restart_local_node,
             status=202,
             has_time_limit=False,
         ),
-        route("PUT /manager/analysisd/reload", both, "load changed rules", views.reload_own()),
-        route("GET /manager/api/config", "manager:read_api_config", "its api.yaml", views.api_config),
+        route("PUT /manager/analysisd/reload", both, "load changed rules", views.make_local_reload_handler()),
+        route("GET /manager/api/config", "manager:read_api_config", "its api.yaml", views.get_api_config),
         route(
             "GET /manager/version/check",
             "",
             "updates are never checked",
-            views.version_check,
-            query=[flag("force_query")],
+            views.get_version_check,
+            query=[flag_parameter("force_query")],
         ),
     ]
 
 
-def _cluster() -> list[Route]:
+def _build_cluster_routes() -> list[Route]:
     read, both, some = "cluster:read", "cluster:read cluster:restart", [NODES]
     kind = Parameter(name="type", choices=("master", "worker"))
     return [
         route("GET /cluster/status", "cluster:status", "whether there is a cluster", node_list_views.status),
-        route("GET /cluster/local/info", read, "this node", node_list_views.local_info),
-        route("GET /cluster/local/config", read, "its cluster section", node_list_views.local_config),
+        route("GET /cluster/local/info", read, "this node", node_list_views.get_local_info),
+        route("GET /cluster/local/config", read, "its cluster section", node_list_views.get_local_config),
         route(
-            "GET /cluster/nodes", read, "the nodes", node_list_views.nodes, query=[NODES, kind, *listing()]
+            "GET /cluster/nodes",
+            read,
+            "the nodes",
+            node_list_views.list_nodes,
+            query=[NODES, kind, *list_parameters()],
         ),
-        route("GET /cluster/healthcheck", read, "health of the nodes", node_list_views.health, query=some),
+        route(
+            "GET /cluster/healthcheck", read, "health of the nodes", node_list_views.get_health, query=some
+        ),
         route(
             "GET /cluster/ruleset/synchronization",
             read,
             "whether the nodes have the master's rules",
-            node_list_views.ruleset_synced,
+            node_list_views.get_ruleset_sync_status,
             query=some,
         ),
         route(
@@ -189,12 +195,12 @@ def _cluster() -> list[Route]:
             node_list_views.reload_nodes,
             query=some,
         ),
-        _live("/cluster/{node_id}", read, views.live_config_of(False), [NODE]),
+        _build_live_config_route("/cluster/{node_id}", read, views.make_live_config_handler(False), [NODE]),
         route(
             "PUT /cluster/{node_id}/configuration",
             "cluster:update_config",
             "another ossec.conf",
-            views.configuration_upload(False),
+            views.make_config_upload_handler(False),
             path=[NODE],
             body=UPLOAD,
         ),

@@ -34,7 +34,7 @@ class NodeHours:
     def __init__(self) -> None:
         self._hours: OrderedDict[tuple[date, int], HourStatistics] = OrderedDict()
 
-    def _at(self, at: datetime) -> HourStatistics:
+    def _get_or_create_hour(self, at: datetime) -> HourStatistics:
         key = (at.astimezone(UTC).date(), at.astimezone(UTC).hour)
         hour = self._hours.get(key)
         if hour is None:
@@ -46,7 +46,7 @@ class NodeHours:
     def note(self, events: int, alerts: int, at: datetime) -> None:
         """Add events and alerts to the present hour."""
         if events > 0 or alerts > 0:
-            hour = self._at(at)
+            hour = self._get_or_create_hour(at)
             hour.events += max(0, events)
             hour.alerts += max(0, alerts)
 
@@ -68,19 +68,22 @@ class NodeHours:
     def hourly(self) -> dict[str, Any]:
         """The mean number of events by hour of the day, and the number of days."""
         days = {day for day, _ in self._hours}
-        return {"averages": [self._mean(hour, None) for hour in range(24)], "interactions": len(days)}
+        return {
+            "averages": [self._compute_mean_events(hour, None) for hour in range(24)],
+            "interactions": len(days),
+        }
 
     def weekly(self) -> list[dict[str, Any]]:
         """The same for each day of the week, Sunday first."""
-        found = []
+        weekdays = []
         for place, name in enumerate(DAYS):
             weekday = (place - 1) % 7
             days = {day for day, _ in self._hours if day.weekday() == weekday}
-            hours = [self._mean(hour, weekday) for hour in range(24)]
-            found.append({name: {"hours": hours, "interactions": len(days)}})
-        return found
+            hours = [self._compute_mean_events(hour, weekday) for hour in range(24)]
+            weekdays.append({name: {"hours": hours, "interactions": len(days)}})
+        return weekdays
 
-    def _mean(self, number: int, weekday: int | None) -> int:
+    def _compute_mean_events(self, number: int, weekday: int | None) -> int:
         events = [
             hour.events
             for (day, of_day), hour in self._hours.items()
@@ -108,19 +111,19 @@ _QUEUES = (
 def analysisd_stats(figures: OwnStatus) -> dict[str, float]:
     """The deprecated flat figures of the analysis; figures that are not counted are 0."""
     kinds = "syscheck syscollector rootcheck sca winevt other"
-    found = {"total_events_decoded": figures.events, "dbsync_messages_dispatched": 0}
-    found |= {f"{kind}_events_decoded": 0 for kind in kinds.split()}
-    found |= {"other_events_decoded": figures.events}
-    found |= {"events_processed": figures.events, "events_received": figures.events}
-    found |= {
+    stats = {"total_events_decoded": figures.events, "dbsync_messages_dispatched": 0}
+    stats |= {f"{kind}_events_decoded": 0 for kind in kinds.split()}
+    stats |= {"other_events_decoded": figures.events}
+    stats |= {"events_processed": figures.events, "events_received": figures.events}
+    stats |= {
         "events_dropped": figures.lost,
         "alerts_written": figures.alerts,
         "firewall_written": 0,
         "fts_written": 0,
     }
     for queue in _QUEUES.split():
-        found |= {f"{queue}_queue_usage": 0, f"{queue}_queue_size": 0}
-    return {name: float(value) for name, value in found.items()}
+        stats |= {f"{queue}_queue_usage": 0, f"{queue}_queue_size": 0}
+    return {name: float(value) for name, value in stats.items()}
 
 
 DAEMONS = ("wazuh-remoted", "wazuh-analysisd", "wazuh-db")
@@ -140,8 +143,8 @@ def daemon_stats(figures: OwnStatus, started: str, at: str) -> list[dict[str, An
     }
     metrics: tuple[dict[str, Any], ...] = (remoted, analysisd, {"queries": {"received": 0}})
     return [
-        {"name": name, "timestamp": at, "uptime": started, "metrics": each}
-        for name, each in zip(DAEMONS, metrics, strict=True)
+        {"name": name, "timestamp": at, "uptime": started, "metrics": daemon_metrics}
+        for name, daemon_metrics in zip(DAEMONS, metrics, strict=True)
     ]
 
 

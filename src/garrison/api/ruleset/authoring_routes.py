@@ -8,10 +8,10 @@ from garrison.api.enrollment import steps as enrollment_steps
 from garrison.api.enrollment import views as enrollment
 from garrison.api.http import formats
 from garrison.api.http.formats import ValueFormat
-from garrison.api.http.parameters import BodyMember, Parameter, flag, listing
+from garrison.api.http.parameters import BodyMember, Parameter, flag_parameter, list_parameters
 from garrison.api.http.routes import OCTETS, Body, Route, route
 from garrison.api.ruleset import version_views
-from garrison.api.ruleset.logtest_views import explained_logtest
+from garrison.api.ruleset.logtest_views import handle_explained_logtest
 from garrison.api.ruleset.routes import LOG_FORMATS
 from garrison.api.ruleset.validate_views import MAX_TRIED, RIGHTS, try_draft, validate
 
@@ -78,7 +78,7 @@ def authoring_routes() -> list[Route]:
             "POST /x/v1/logtest",
             "logtest:run",
             "decoder, rule and alert of a log, with the reasons",
-            explained_logtest,
+            handle_explained_logtest,
             body=Body(members=LOG),
         ),
         route(
@@ -92,43 +92,45 @@ def authoring_routes() -> list[Route]:
             "POST /x/v1/enrollment/commands",
             "agent:create",
             "commands that enroll a host's agent",
-            enrollment.commands,
+            enrollment.get_enrollment_commands,
             body=Body(members=HOST),
         ),
         route(
             "GET /x/v1/enrollment/reach",
             "agent:create",
             "whether this node reaches an address on the ports for agents",
-            enrollment.reach,
+            enrollment.check_address_reachable,
             query=[TOWARDS],
         ),
         route(
             "GET /x/v1/enrollment/trust",
             "agent:create",
             "certificates by which agents recognize this cluster, or the reason why there are none",
-            enrollment.trusted,
-            query=[TOWARDS, flag("fallbacks", about="include every node as a fallback address")],
+            enrollment.get_trusted_certificates,
+            query=[TOWARDS, flag_parameter("fallbacks", about="include every node as a fallback address")],
         ),
-        route("GET /x/v1/enrollment/recent", "agent:read", "the latest agents", enrollment.recent),
-        *_versions(),
+        route(
+            "GET /x/v1/enrollment/recent", "agent:read", "the latest agents", enrollment.list_recent_agents
+        ),
+        *_build_version_routes(),
     ]
 
 
-def _versions() -> list[Route]:
+def _build_version_routes() -> list[Route]:
     one = "/x/v1/files/versions/{digest}"
     return [
         route(
             "GET /x/v1/files/versions",
             "",
             "versions of a shared file",
-            version_views.versions,
-            query=[SHARED, *listing()],
+            version_views.list_file_versions,
+            query=[SHARED, *list_parameters()],
         ),
         route(
             f"GET {one}",
             "",
             "one of its versions",
-            version_views.version,
+            version_views.get_file_version,
             path=[DIGEST],
             query=[SHARED],
             content_types=(OCTETS,),
@@ -137,7 +139,7 @@ def _versions() -> list[Route]:
             f"PUT {one}/restore",
             "",
             "restore a version of the file",
-            version_views.restore,
+            version_views.restore_file_version,
             path=[DIGEST],
             query=[SHARED],
             is_conditional=True,

@@ -8,7 +8,7 @@ from typing import Any
 from garrison.api.http import envelope
 from garrison.api.http.codes import CODES
 from garrison.api.http.envelope import ApiReply, Failures, file_reply, result_texts
-from garrison.api.http.errors import translated
+from garrison.api.http.errors import to_api_error
 from garrison.api.http.routes import Call, Handler
 from garrison.api.ports import Api
 from garrison.api.ruleset import items
@@ -18,26 +18,26 @@ from garrison.core.errors import CoordinationError, GarrisonError
 from garrison.filesync.precondition import CHANGED
 
 
-async def _file(call: Call, api: Api, family: FileFamily, folder: str | None) -> RulesetFile | None:
+async def _find_file(call: Call, api: Api, family: FileFamily, folder: str | None) -> RulesetFile | None:
     """The file with the name in the call. Without `folder`, `etc` comes before the shipped `ruleset`."""
-    found = [each for each in await api.ruleset.files(family.kind) if each.name == call["filename"]]
+    matches = [file for file in await api.ruleset.files(family.kind) if file.name == call["filename"]]
     if folder is not None:
-        found = [each for each in found if each.folder == folder]
-    return min(found, key=lambda each: each.folder, default=None)
+        matches = [file for file in matches if file.folder == folder]
+    return min(matches, key=lambda file: file.folder, default=None)
 
 
-def _folder(call: Call) -> str | None:
+def _get_requested_folder(call: Call) -> str | None:
     folder = call.values.get("relative_dirname")
     return folder.rstrip("/") if folder is not None else None
 
 
-def file_reader(family: FileFamily) -> Handler:
+def make_file_read_handler(family: FileFamily) -> Handler:
     """An operation that returns one file, parsed or raw."""
 
     async def get(call: Call, api: Api) -> Answer | ApiReply:
         name = call["filename"]
         call.rights.require(f"{family.kind}:read", family.facts(name))
-        file = await _file(call, api, family, _folder(call))
+        file = await _find_file(call, api, family, _get_requested_folder(call))
         texts = result_texts("files", "were returned")
         if file is None:
             failures = Failures()
@@ -48,12 +48,14 @@ def file_reader(family: FileFamily) -> Handler:
             return file_reply(
                 file.content, "text/plain; charset=utf-8" if is_list else "application/xml; charset=utf-8"
             )
-        return envelope.list_result([items.pairs_of(file) if is_list else items.parsed(file)], None, texts)
+        return envelope.list_result(
+            [items.parse_list_pairs(file) if is_list else items.parse_to_json_object(file)], None, texts
+        )
 
     return get
 
 
-def _folder_fault(api: Api, family: FileFamily, folder: str) -> int:
+def _find_folder_error(api: Api, family: FileFamily, folder: str) -> int:
     """Return 0 when files of the family may be changed in the folder, else the error code."""
     if folder.startswith("ruleset/"):
         return family.shipped
@@ -64,21 +66,21 @@ def _folder_fault(api: Api, family: FileFamily, folder: str) -> int:
     return 0 if api.ruleset.folder_exists(folder) or folder == f"etc/{family.kind}" else family.absent
 
 
-async def _upload_fault(call: Call, api: Api, family: FileFamily, folder: str) -> tuple[int, str]:
+async def _find_upload_error(call: Call, api: Api, family: FileFamily, folder: str) -> tuple[int, str]:
     """Return (0, "") when the upload may be tried, else the error code and its detail."""
-    if code := _folder_fault(api, family, folder):
+    if code := _find_folder_error(api, family, folder):
         return code, ""
     if not call.body:
         return 1112, ""
     if not call.body.strip():
         return 1113, "the file contains only blanks"
-    if family is LISTS and (line := items.malformed_line(call.body)):
+    if family is LISTS and (line := items.find_malformed_line(call.body)):
         return 1800, f"line {line} is not key:value"
     if family is LISTS:
-        other = await _file(call, api, family, None)
+        other = await _find_file(call, api, family, None)
         if other is not None and other.folder != folder:
             return 1805, ""
-    if await _file(call, api, family, folder) is not None:
+    if await _find_file(call, api, family, folder) is not None:
         if not call["overwrite"]:
             return 1905, ""
         if not call.rights.allows(f"{family.kind}:delete", family.facts(call["filename"])):
@@ -86,7 +88,7 @@ async def _upload_fault(call: Call, api: Api, family: FileFamily, folder: str) -
     return 0, ""
 
 
-def file_uploader(family: FileFamily) -> Handler:
+def make_file_upload_handler(family: FileFamily) -> Handler:
     """An operation that uploads a file: it is checked, written on the master and published to all nodes.
 
     Every fault becomes a failure of the file's path.
@@ -94,13 +96,13 @@ def file_uploader(family: FileFamily) -> Handler:
 
     async def put(call: Call, api: Api) -> Answer:
         call.rights.require(f"{family.kind}:update")
-        folder = _folder(call) or f"etc/{family.kind}"
+        folder = _get_requested_folder(call) or f"etc/{family.kind}"
         path, texts, failures = (
             f"{folder}/{call['filename']}",
             result_texts("files", "were uploaded"),
             Failures(),
         )
-        code, detail = await _upload_fault(call, api, family, folder)
+        code, detail = await _find_upload_error(call, api, family, folder)
         if code:
             failures.add(path, code, detail)
             return envelope.list_result([], failures, texts)
@@ -119,24 +121,28 @@ async def _change_file(
     except CoordinationError:
         raise
     except GarrisonError as error:
-        found, failures = translated(error), Failures()
-        if found.status == CHANGED:
-            raise found from error
-        failures.add(path, found.code if found.code in CODES and found.code != 1000 else code, found.detail)
+        api_error, failures = to_api_error(error), Failures()
+        if api_error.status == CHANGED:
+            raise api_error from error
+        failures.add(
+            path,
+            api_error.code if api_error.code in CODES and api_error.code != 1000 else code,
+            api_error.detail,
+        )
         return envelope.list_result([], failures, texts)
     return envelope.list_result([path], None, texts)
 
 
-def file_deleter(family: FileFamily) -> Handler:
+def make_file_delete_handler(family: FileFamily) -> Handler:
     """An operation that deletes a custom file from all nodes."""
 
     async def delete(call: Call, api: Api) -> Answer:
         name = call["filename"]
         call.rights.require(f"{family.kind}:delete", family.facts(name))
-        folder = _folder(call) or f"etc/{family.kind}"
+        folder = _get_requested_folder(call) or f"etc/{family.kind}"
         path, texts, failures = f"{folder}/{name}", result_texts("files", "were deleted"), Failures()
-        code = _folder_fault(api, family, folder)
-        if not code and await _file(call, api, family, folder) is None:
+        code = _find_folder_error(api, family, folder)
+        if not code and await _find_file(call, api, family, folder) is None:
             code = 1906
         if code:
             failures.add(path, code)

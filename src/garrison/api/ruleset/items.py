@@ -52,7 +52,7 @@ class RulesetFile:
         return {"filename": self.name, "relative_dirname": self.folder, "status": self.status}
 
 
-def _roots(file: RulesetFile) -> list[RuleElementNode]:
+def _parse_root_elements(file: RulesetFile) -> list[RuleElementNode]:
     """The elements of the file. An unreadable file has none, because the ruleset does not load it either."""
     try:
         return read_elements(file.content, file.path)
@@ -60,18 +60,22 @@ def _roots(file: RulesetFile) -> list[RuleElementNode]:
         return []
 
 
-def _text(data: bytes) -> str:
+def _decode_text(data: bytes) -> str:
     return data.decode("utf-8", "replace")
 
 
-def rules_of(file: RulesetFile) -> list[Item]:
+def parse_rule_items(file: RulesetFile) -> list[Item]:
     """The rules of a file, in its order."""
-    found = []
-    for root in _roots(file):
+    rules = []
+    for root in _parse_root_elements(file):
         if root.name.lower() == "group":
-            names = _words(root.attribute("name") or b"")
-            found += [_rule(child, names, file) for child in root.children if child.name.lower() == "rule"]
-    return [rule for rule in found if rule is not None]
+            names = _split_at_commas(root.attribute("name") or b"")
+            rules += [
+                _build_rule_item(child, names, file)
+                for child in root.children
+                if child.name.lower() == "rule"
+            ]
+    return [rule for rule in rules if rule is not None]
 
 
 def with_moved_ids(rules: list[Item]) -> list[Item]:
@@ -83,10 +87,12 @@ def with_moved_ids(rules: list[Item]) -> list[Item]:
         [rule["id"] for rule in loaded if is_starter(rule["filename"])],
         [rule["id"] for rule in loaded if not is_starter(rule["filename"])],
     )
-    return [_moved(rule, moved) if moved and is_starter(rule["filename"]) else rule for rule in rules]
+    return [
+        _apply_moved_ids(rule, moved) if moved and is_starter(rule["filename"]) else rule for rule in rules
+    ]
 
 
-def _moved(rule: Item, moved: dict[int, int]) -> Item:
+def _apply_moved_ids(rule: Item, moved: dict[int, int]) -> Item:
     details = dict(rule["details"])
     for name in ("if_sid", "if_matched_sid"):
         if isinstance(details.get(name), str):
@@ -124,21 +130,23 @@ def as_ordinary_rule(sigma_rule: Item) -> Item:
     }
 
 
-def _words(text: bytes) -> list[str]:
-    return [word.strip() for word in _text(text).split(",") if word.strip()]
+def _split_at_commas(text: bytes) -> list[str]:
+    return [word.strip() for word in _decode_text(text).split(",") if word.strip()]
 
 
-def _rule(element: RuleElementNode, groups: list[str], file: RulesetFile) -> Item | None:
-    attributes = {name.lower(): _text(value) for name, value in element.attributes}
+def _build_rule_item(element: RuleElementNode, groups: list[str], file: RulesetFile) -> Item | None:
+    attributes = {name.lower(): _decode_text(value) for name, value in element.attributes}
     identity, level = attributes.pop("id", ""), attributes.pop("level", "0")
     if not (identity.isascii() and identity.isdigit() and level.isascii() and level.isdigit()):
         return None
     every = [*groups]
     for child in element.children:
         if child.name.lower() == "group":
-            every += _words(child.text)
-    plain, requirements = _parted(every)
-    described = [_text(child.text) for child in element.children if child.name.lower() == "description"]
+            every += _split_at_commas(child.text)
+    plain, requirements = _split_compliance_groups(every)
+    described = [
+        _decode_text(child.text) for child in element.children if child.name.lower() == "description"
+    ]
     return {
         "id": int(identity),
         "level": int(level),
@@ -147,20 +155,20 @@ def _rule(element: RuleElementNode, groups: list[str], file: RulesetFile) -> Ite
         "groups": plain,
         **requirements,
         "mitre": [
-            _text(each.text)
+            _decode_text(mitre_element.text)
             for child in element.children
             if child.name.lower() == "mitre"
-            for each in child.children
-            if each.name.lower() == "id"
+            for mitre_element in child.children
+            if mitre_element.name.lower() == "id"
         ],
         "details": {
             **attributes,
-            **_details(child for child in element.children if child.name.lower() not in _OWN_MEMBERS),
+            **_build_details(child for child in element.children if child.name.lower() not in _OWN_MEMBERS),
         },
     }
 
 
-def _parted(groups: Iterable[str]) -> tuple[list[str], dict[str, list[str]]]:
+def _split_compliance_groups(groups: Iterable[str]) -> tuple[list[str], dict[str, list[str]]]:
     plain: list[str] = []
     requirements: dict[str, list[str]] = {name: [] for name in COMPLIANCE}
     for group in dict.fromkeys(groups):
@@ -173,71 +181,74 @@ def _parted(groups: Iterable[str]) -> tuple[list[str], dict[str, list[str]]]:
     return plain, requirements
 
 
-def _details(children: Iterable[RuleElementNode]) -> Item:
-    found: Item = {}
+def _build_details(children: Iterable[RuleElementNode]) -> Item:
+    details: Item = {}
     for child in children:
-        value: Any = _text(child.text)
+        value: Any = _decode_text(child.text)
         if child.attributes or child.name.lower() in _ALWAYS_OBJECTS:
-            value = {"pattern": value, **{name: _text(text) for name, text in child.attributes}}
-        before = found.get(child.name)
+            value = {"pattern": value, **{name: _decode_text(text) for name, text in child.attributes}}
+        before = details.get(child.name)
         if before is None:
-            found[child.name] = value
+            details[child.name] = value
         else:
-            found[child.name] = [*before, value] if isinstance(before, list) else [before, value]
-    return found
+            details[child.name] = [*before, value] if isinstance(before, list) else [before, value]
+    return details
 
 
-def decoders_of(file: RulesetFile) -> list[Item]:
+def parse_decoder_items(file: RulesetFile) -> list[Item]:
     """The decoders of a file, in its order."""
-    found: list[Item] = []
-    for root in _roots(file):
+    decoders: list[Item] = []
+    for root in _parse_root_elements(file):
         if root.name.lower() == "decoder":
-            attributes = {name.lower(): _text(value) for name, value in root.attributes}
-            found.append(
+            attributes = {name.lower(): _decode_text(value) for name, value in root.attributes}
+            decoders.append(
                 {
                     "name": attributes.pop("name", ""),
                     "filename": file.name,
                     "relative_dirname": file.folder,
                     "status": file.status,
-                    "position": len(found),
-                    "details": {**attributes, **_details(root.children)},
+                    "position": len(decoders),
+                    "details": {**attributes, **_build_details(root.children)},
                 }
             )
-    return found
+    return decoders
 
 
-def list_item(file: RulesetFile) -> Item:
+def build_list_item(file: RulesetFile) -> Item:
     """A list with its pairs."""
-    pairs = [{"key": _text(key), "value": _text(value)} for key, value in read_list(file.content).items()]
+    pairs = [
+        {"key": _decode_text(key), "value": _decode_text(value)}
+        for key, value in read_list(file.content).items()
+    ]
     return {"relative_dirname": file.folder, "filename": file.name, "items": pairs}
 
 
-def pairs_of(file: RulesetFile) -> dict[str, str]:
+def parse_list_pairs(file: RulesetFile) -> dict[str, str]:
     """The list as one object."""
-    return {_text(key): _text(value) for key, value in read_list(file.content).items()}
+    return {_decode_text(key): _decode_text(value) for key, value in read_list(file.content).items()}
 
 
-def parsed(file: RulesetFile) -> Item:
+def parse_to_json_object(file: RulesetFile) -> Item:
     """The file's elements as objects: attributes as `@name`, text as `#text`, repeats as lists."""
-    found: Item = {}
-    for root in _roots(file):
-        _put(found, root.name, _object(root))
-    return found
+    document: Item = {}
+    for root in _parse_root_elements(file):
+        _add_member(document, root.name, _element_to_json(root))
+    return document
 
 
-def _object(element: RuleElementNode) -> Any:
-    text = _text(element.text)
+def _element_to_json(element: RuleElementNode) -> Any:
+    text = _decode_text(element.text)
     if not element.attributes and not element.children:
         return text
-    found: Item = {f"@{name}": _text(value) for name, value in element.attributes}
+    members: Item = {f"@{name}": _decode_text(value) for name, value in element.attributes}
     for child in element.children:
-        _put(found, child.name, _object(child))
+        _add_member(members, child.name, _element_to_json(child))
     if text.strip():
-        found["#text"] = text
-    return found
+        members["#text"] = text
+    return members
 
 
-def _put(found: Item, name: str, value: Any) -> None:
+def _add_member(found: Item, name: str, value: Any) -> None:
     before = found.get(name)
     if before is None:
         found[name] = value
@@ -245,13 +256,13 @@ def _put(found: Item, name: str, value: Any) -> None:
         found[name] = [*before, value] if isinstance(before, list) else [before, value]
 
 
-def is_within(level: int, wanted: str) -> bool:
+def is_level_in_range(level: int, wanted: str) -> bool:
     """True when the level equals `N` or lies in `N-M`."""
     low, dash, high = wanted.partition("-")
     return int(low) <= level <= int(high) if dash else level == int(low)
 
 
-def malformed_line(content: bytes) -> int:
+def find_malformed_line(content: bytes) -> int:
     """The number of the first line of a list that is not `key:value` or `key:`; 0 for a valid list."""
     for number, line in enumerate(content.splitlines(), 1):
         if line.strip() and (b":" not in line or line.startswith(b":")):

@@ -10,11 +10,11 @@ from garrison.access.rights import DENIED
 from garrison.api.alerts.filter import parameter_time
 from garrison.api.http import envelope, formats
 from garrison.api.http.errors import failure
-from garrison.api.http.parameters import BodyMember, Parameter, file_content
+from garrison.api.http.parameters import BodyMember, Parameter, decode_file_content
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.core.errors import Refused, RuleError
-from garrison.core.rpc import A, Request, plain
+from garrison.core.rpc import A, Request, to_json_values
 from garrison.history.rehearsal.indicators import read_indicators
 from garrison.history.rehearsal.orders import (
     MAX_INDICATORS,
@@ -31,7 +31,7 @@ from garrison.history.rehearsal.rpc import (
     SendRequestChunk,
     ShowJob,
     StartJob,
-    pieces_of,
+    split_into_chunks,
 )
 
 JOB = Parameter(name="job", form=formats.form("job", r"[0-9a-f]{16}", 16), required=True)
@@ -57,54 +57,56 @@ def job_routes() -> list[Route]:
             "POST /x/v1/rehearsals",
             f"{read} logtest:run",
             "run changed rules on past events",
-            partial(_start, _rehearsal, "7d"),
+            partial(_start_job, _build_rehearsal_task, "7d"),
             body=Body(members=(*REHEARSAL, *PERIOD, GROUP)),
         ),
         route(
             "POST /x/v1/hunts",
             read,
             "search past events for indicators",
-            partial(_start, _hunt, "90d"),
+            partial(_start_job, _build_hunt_task, "90d"),
             body=Body(members=(INDICATORS, *PERIOD, GROUP)),
         ),
         route(
             "POST /x/v1/silence-checks",
             read,
             "find silent sources, decoders and rules",
-            partial(_start, lambda _: QuietTask(), "30d"),
+            partial(_start_job, lambda _: QuietTask(), "30d"),
             body=Body(members=PERIOD, required=False),
         ),
-        route("GET /x/v1/jobs", read, "rehearsals, hunts and checks for silence", _list),
+        route("GET /x/v1/jobs", read, "rehearsals, hunts and checks for silence", _list_jobs),
         route(
             "GET /x/v1/jobs/{job}",
             read,
             "progress and result of a job",
-            _show,
+            _show_job,
             path=[JOB],
         ),
-        route("PUT /x/v1/jobs/{job}/stop", read, "stop a job", _stop, path=[JOB]),
+        route("PUT /x/v1/jobs/{job}/stop", read, "stop a job", _stop_job, path=[JOB]),
     ]
 
 
-def _rehearsal(call: Call) -> RehearsalTask:
+def _build_rehearsal_task(call: Call) -> RehearsalTask:
     call.rights.require("logtest:run")
     files = call.body["files"]
     if not all(text is None or isinstance(text, str) for text in files.values()):
         raise ValueError("files: each path needs the file's text, or null to remove the file")
     task = RehearsalTask(
-        files={path: None if text is None else file_content(text) for path, text in files.items()}
+        files={path: None if text is None else decode_file_content(text) for path, text in files.items()}
     )
     for path in task.files:
         call.rights.require_on_any_resource(f"{path.split('/')[1]}:update")
     return task
 
 
-def _hunt(call: Call) -> HuntTask:
+def _build_hunt_task(call: Call) -> HuntTask:
     return HuntTask(indicators=read_indicators("\n".join(call.body["indicators"]), "indicators"))
 
 
-async def _start(make_task: Callable[[Call], JobTask], since: str, call: Call, api: Api) -> dict[str, Any]:
-    _require_all(call)
+async def _start_job(
+    make_task: Callable[[Call], JobTask], since: str, call: Call, api: Api
+) -> dict[str, Any]:
+    _require_full_read_access(call)
     body = call.body
     try:
         until = min(call.at.timestamp(), parameter_time(body.get("until", ""), "until", call.at))
@@ -116,41 +118,45 @@ async def _start(make_task: Callable[[Call], JobTask], since: str, call: Call, a
             group=body.get("group", ""),
             max_alerts_per_day=body.get("max_alerts_per_day"),
         )
-        pieces = await api.thread_pool(lambda: pieces_of(request))
+        pieces = await api.thread_pool(lambda: split_into_chunks(request))
     except (ValueError, RuleError, Refused) as error:
         if isinstance(error, Refused) and error.code == DENIED:
             raise
         raise failure(1307, str(error).partition("\n")[0]) from error
     for piece in pieces:
-        await _ask(call, api, SendRequestChunk(piece))
-    return envelope.data_result(plain(await _ask(call, api, StartJob(pieces[0].upload))))
+        await _send_job_request(call, api, SendRequestChunk(piece))
+    return envelope.data_result(
+        to_json_values(await _send_job_request(call, api, StartJob(pieces[0].upload)))
+    )
 
 
-async def _list(call: Call, api: Api) -> dict[str, Any]:
-    return envelope.data_result({"jobs": plain(await _ask(call, api, ListJobs()))})
+async def _list_jobs(call: Call, api: Api) -> dict[str, Any]:
+    return envelope.data_result({"jobs": to_json_values(await _send_job_request(call, api, ListJobs()))})
 
 
-async def _show(call: Call, api: Api, *, stop: bool = False) -> dict[str, Any]:
-    return envelope.data_result(plain(await _ask(call, api, ShowJob(call["job"], stop))))
+async def _show_job(call: Call, api: Api, *, stop: bool = False) -> dict[str, Any]:
+    return envelope.data_result(
+        to_json_values(await _send_job_request(call, api, ShowJob(call["job"], stop)))
+    )
 
 
-async def _stop(call: Call, api: Api) -> dict[str, Any]:
+async def _stop_job(call: Call, api: Api) -> dict[str, Any]:
     """Stop a job. Only a caller who may change rules may stop the job of somebody else."""
-    jobs = await _ask(call, api, ListJobs())
-    if any(each.id == call["job"] and each.started_by != call.who for each in jobs):
+    jobs = await _send_job_request(call, api, ListJobs())
+    if any(job.id == call["job"] and job.started_by != call.who for job in jobs):
         call.rights.require_on_any_resource("rules:update")
-    return await _show(call, api, stop=True)
+    return await _show_job(call, api, stop=True)
 
 
-def _require_all(call: Call) -> None:
+def _require_full_read_access(call: Call) -> None:
     """Error 4000 unless the caller may read all agents and rules, because a report may show any of them."""
     for action, kind in (("agent:read", "agent:id"), ("rules:read", "rule:file")):
         if not call.rights.allows_all(action, kind):
             raise failure(4000, f"jobs over the history need {action} without a restriction")
 
 
-async def _ask(call: Call, api: Api, request: Request[A]) -> A:
-    _require_all(call)
+async def _send_job_request(call: Call, api: Api, request: Request[A]) -> A:
+    _require_full_read_access(call)
     try:
         return await api.cluster.do(request, call.who)
     except Refused as error:

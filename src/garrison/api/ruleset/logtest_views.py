@@ -14,19 +14,19 @@ from garrison.api.ruleset.items import Item
 from garrison.api.ruleset.views import Answer
 
 
-async def logtest(call: Call, api: Api) -> Answer:
+async def handle_logtest(call: Call, api: Api) -> Answer:
     """The log test's result for a log; error 7000 with its message."""
     names = ("event", "log_format", "location", "token")
     return await run_logtest(call, api, {name: call.body[name] for name in names if name in call.body})
 
 
-async def explained_logtest(call: Call, api: Api) -> Answer:
+async def handle_explained_logtest(call: Call, api: Api) -> Answer:
     """The log test's result; `explain` adds the decoders and rules that were tried and the reasons why they did not
     match."""
     body = call.body
     token = {"token": body["token"]} if body.get("token") else {}
     data = (await run_logtest(call, api, {**logtest_parameters(body, body["log"]), **token}))["data"]
-    return envelope.data_result({"token": data["token"], **explained_result(data)})
+    return envelope.data_result({"token": data["token"], **extract_explained_result(data)})
 
 
 def logtest_parameters(body: Item, log: str) -> Item:
@@ -39,7 +39,7 @@ def logtest_parameters(body: Item, log: str) -> Item:
     }
 
 
-def explained_result(data: Mapping[str, Any]) -> Item:
+def extract_explained_result(data: Mapping[str, Any]) -> Item:
     """The parts of the log test's answer that our own operations return."""
     return {
         "output": data["output"],
@@ -53,11 +53,11 @@ def explained_result(data: Mapping[str, Any]) -> Item:
 async def run_logtest(call: Call, api: Api, parameters: Item) -> Answer:
     """The log test's answer for one log."""
     call.rights.require("logtest:run")
-    found = await _asked_logtest(api, RunLogTest("log_processing", parameters))
-    return {"error": 0, "data": logtest_data(found)}
+    reply = await _send_logtest_request(api, RunLogTest("log_processing", parameters))
+    return {"error": 0, "data": extract_logtest_data(reply)}
 
 
-def logtest_data(reply: Mapping[str, Any]) -> Item:
+def extract_logtest_data(reply: Mapping[str, Any]) -> Item:
     """The `data` of the log test's reply; error 7000 with its message when it processed nothing."""
     data: Item = reply.get("data", {})
     if reply.get("error") or data.get("codemsg", -1) < 0:
@@ -67,18 +67,18 @@ def logtest_data(reply: Mapping[str, Any]) -> Item:
     return data
 
 
-async def end_logtest(call: Call, api: Api) -> Answer:
+async def end_logtest_session(call: Call, api: Api) -> Answer:
     """End a session of the log test. `codemsg` -1 means that it had ended before."""
     call.rights.require("logtest:run")
-    found = await _asked_logtest(api, RunLogTest("remove_session", {"token": call["token"]}))
-    if found.get("error"):
-        raise failure(7000, str(found.get("message", "")))
-    data = found.get("data", {})
+    reply = await _send_logtest_request(api, RunLogTest("remove_session", {"token": call["token"]}))
+    if reply.get("error"):
+        raise failure(7000, str(reply.get("message", "")))
+    data = reply.get("data", {})
     return {"error": 0, "data": {"codemsg": data.get("codemsg", -1), "messages": data.get("messages", [])}}
 
 
-async def _asked_logtest(api: Api, request: RunLogTest) -> Item:
+async def _send_logtest_request(api: Api, request: RunLogTest) -> Item:
     """Send a request to the master, because its sessions are then found from every node. Without a master, ask this
     node."""
-    master = next((each.name for each in api.cluster.nodes() if each.type == "master"), api.cluster.name)
+    master = next((node.name for node in api.cluster.nodes() if node.type == "master"), api.cluster.name)
     return await api.cluster.ask(master, request)

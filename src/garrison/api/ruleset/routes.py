@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from garrison.api.http import formats
 from garrison.api.http.formats import ValueFormat
-from garrison.api.http.parameters import BodyMember, Parameter, flag, listing
+from garrison.api.http.parameters import BodyMember, Parameter, flag_parameter, list_parameters
 from garrison.api.http.routes import OCTETS, RESULT, TEXT, XML, Body, Route, route
 from garrison.api.ruleset import file_views, logtest_views, views
 from garrison.api.ruleset.views import DECODERS, LISTS, RULES, FileFamily
 
 FOLDER = Parameter(name="relative_dirname", form=formats.RULESET_DIR, about="the folder, such as etc/rules")
 STATUS = Parameter(name="status", choices=("enabled", "disabled", "all"), default="all")
-RAW, OVERWRITE = flag("raw", about="the file's bytes"), flag("overwrite")
+RAW, OVERWRITE = flag_parameter("raw", about="the file's bytes"), flag_parameter("overwrite")
 REQUIREMENTS = ("pci_dss", "gpg13", "gdpr", "hipaa", "tsc", "mitre", "nist-800-53")
 
 LOG_FORMATS = (
@@ -25,25 +25,31 @@ def ruleset_routes() -> list[Route]:
     rules_read, decoders_read, lists_read = "rules:read", "decoders:read", "lists:read"
     ids = Parameter(name="rule_ids", form=formats.NUMBERS, is_list=True, default=())
     level = Parameter(name="level", form=formats.RANGE)
-    values = [Parameter(name=each, form=formats.ALPHANUMERIC) for each in ("group", *REQUIREMENTS)]
+    values = [
+        Parameter(name=filter_name, form=formats.ALPHANUMERIC) for filter_name in ("group", *REQUIREMENTS)
+    ]
     names = Parameter(name="decoder_names", form=formats.SYMBOLS, is_list=True, default=())
     wanted = Parameter(name="requirement", choices=REQUIREMENTS, required=True)
-    file = _names(formats.ALPHANUMERIC)
-    of_rules = [ids, STATUS, level, *values, file, FOLDER, *listing()]
-    bare = listing("select q distinct")
+    file = _build_filename_parameter(formats.ALPHANUMERIC)
+    of_rules = [ids, STATUS, level, *values, file, FOLDER, *list_parameters()]
+    bare = list_parameters("select q distinct")
     return [
-        route("GET /rules", rules_read, "list rules", views.rules, query=of_rules),
+        route("GET /rules", rules_read, "list rules", views.list_rules, query=of_rules),
         route(
-            "GET /x/v1/rules", rules_read, "list XML rules and Sigma rules", views.all_rules, query=of_rules
+            "GET /x/v1/rules",
+            rules_read,
+            "list XML rules and Sigma rules",
+            views.list_xml_and_sigma_rules,
+            query=of_rules,
         ),
         route(
             "GET /x/v1/sigma/rules",
             rules_read,
             "list Sigma rules",
-            views.sigma_rules,
-            query=[ids, *listing()],
+            views.list_sigma_rules,
+            query=[ids, *list_parameters()],
         ),
-        route("GET /rules/groups", rules_read, "groups of rules", views.rule_groups, query=bare),
+        route("GET /rules/groups", rules_read, "groups of rules", views.list_rule_groups, query=bare),
         route(
             "GET /rules/requirement/{requirement}",
             rules_read,
@@ -52,51 +58,57 @@ def ruleset_routes() -> list[Route]:
             path=[wanted],
             query=bare,
         ),
-        *_files(RULES, formats.XML_NAME),
+        *_build_file_family_routes(RULES, formats.XML_NAME),
         route(
             "GET /decoders",
             decoders_read,
             "list decoders",
-            views.decoders,
-            query=[names, file, FOLDER, STATUS, *listing()],
+            views.list_decoders,
+            query=[names, file, FOLDER, STATUS, *list_parameters()],
         ),
         route(
             "GET /decoders/parents",
             decoders_read,
             "decoders without parent",
-            views.parents,
-            query=listing("q distinct"),
+            views.list_parent_decoders,
+            query=list_parameters("q distinct"),
         ),
-        *_files(DECODERS, formats.XML_NAME),
-        route("GET /lists", lists_read, "list lists", views.lists, query=[file, FOLDER, *listing()]),
+        *_build_file_family_routes(DECODERS, formats.XML_NAME),
+        route(
+            "GET /lists",
+            lists_read,
+            "list lists",
+            views.list_cdb_lists,
+            query=[file, FOLDER, *list_parameters()],
+        ),
         route(
             "GET /lists/files",
             lists_read,
             "names of lists",
-            views.list_files,
-            query=[file, FOLDER, *listing("select q distinct")],
+            views.list_cdb_list_files,
+            query=[file, FOLDER, *list_parameters("select q distinct")],
         ),
-        *_file(LISTS, formats.LIST_NAME),
-        *_logtest(),
+        *_build_single_file_routes(LISTS, formats.LIST_NAME),
+        *_build_logtest_routes(),
     ]
 
 
-def _names(form: ValueFormat) -> Parameter:
+def _build_filename_parameter(form: ValueFormat) -> Parameter:
     return Parameter(name="filename", form=form, is_list=True, default=())
 
 
-def _files(family: FileFamily, form: ValueFormat) -> list[Route]:
+def _build_file_family_routes(family: FileFamily, form: ValueFormat) -> list[Route]:
     listed = route(
         f"GET /{family.kind}/files",
         f"{family.kind}:read",
         f"files of {family.kind}",
-        views.file_lister(family),
-        query=[_names(form), FOLDER, STATUS, *listing()],
+        views.make_file_list_handler(family),
+        query=[_build_filename_parameter(form), FOLDER, STATUS, *list_parameters()],
     )
-    return [listed, *_file(family, form)]
+    return [listed, *_build_single_file_routes(family, form)]
 
 
-def _file(family: FileFamily, form: ValueFormat) -> list[Route]:
+def _build_single_file_routes(family: FileFamily, form: ValueFormat) -> list[Route]:
     kind, where = family.kind, f"/{family.kind}/files/{{filename}}"
     name = [Parameter(name="filename", form=form, required=True)]
     folder = [] if family is LISTS else [FOLDER]
@@ -106,7 +118,7 @@ def _file(family: FileFamily, form: ValueFormat) -> list[Route]:
             f"GET {where}",
             f"{kind}:read",
             "one file",
-            file_views.file_reader(family),
+            file_views.make_file_read_handler(family),
             path=name,
             query=[RAW, *folder],
             content_types=(RESULT, TEXT if family is LISTS else XML),
@@ -115,7 +127,7 @@ def _file(family: FileFamily, form: ValueFormat) -> list[Route]:
             f"PUT {where}",
             f"{kind}:update",
             "upload a file",
-            file_views.file_uploader(family),
+            file_views.make_file_upload_handler(family),
             path=name,
             query=[OVERWRITE, *folder],
             body=upload,
@@ -125,14 +137,14 @@ def _file(family: FileFamily, form: ValueFormat) -> list[Route]:
             f"DELETE {where}",
             f"{kind}:delete",
             "delete a file",
-            file_views.file_deleter(family),
+            file_views.make_file_delete_handler(family),
             path=name,
             query=folder,
         ),
     ]
 
 
-def _logtest() -> list[Route]:
+def _build_logtest_routes() -> list[Route]:
     members = (
         BodyMember(name="event", required=True),
         BodyMember(name="log_format", required=True, choices=tuple(LOG_FORMATS.split())),
@@ -145,14 +157,14 @@ def _logtest() -> list[Route]:
             "PUT /logtest",
             "logtest:run",
             "test a log against the rules",
-            logtest_views.logtest,
+            logtest_views.handle_logtest,
             body=Body(members=members),
         ),
         route(
             "DELETE /logtest/sessions/{token}",
             "logtest:run",
             "end a session",
-            logtest_views.end_logtest,
+            logtest_views.end_logtest_session,
             path=[token],
         ),
     ]

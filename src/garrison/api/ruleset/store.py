@@ -28,9 +28,9 @@ MAX_PARSED = 4096
 
 
 _PARSERS: dict[Kind, Callable[[RulesetFile], list[Item]]] = {
-    "rules": items.rules_of,
-    "decoders": items.decoders_of,
-    "lists": lambda file: [items.list_item(file)],
+    "rules": items.parse_rule_items,
+    "decoders": items.parse_decoder_items,
+    "lists": lambda file: [items.build_list_item(file)],
 }
 
 
@@ -46,20 +46,20 @@ class RulesetFiles:
 
     async def files(self, kind: Kind) -> list[RulesetFile]:
         """All files of the kind, by folder and name."""
-        return await asyncio.to_thread(self._files, kind)
+        return await asyncio.to_thread(self._read_files, kind)
 
     async def items(self, kind: Kind) -> list[Item]:
         """The items in all files of the kind."""
         async with self._lock:
-            return await asyncio.to_thread(self._items, kind)
+            return await asyncio.to_thread(self._read_items, kind)
 
     async def sigma_rules(self) -> list[Item]:
         """The rules in all sets of Sigma rules. They are large and rarely read, so they do not stay in memory."""
         async with self._lock:
-            return await asyncio.to_thread(self._sigma_rules)
+            return await asyncio.to_thread(self._read_sigma_rules)
 
-    def _sigma_rules(self) -> list[Item]:
-        return [rule for file in self._files("rules", SET_SUFFIX) for rule in items.sigma_rules_of(file)]
+    def _read_sigma_rules(self) -> list[Item]:
+        return [rule for file in self._read_files("rules", SET_SUFFIX) for rule in items.sigma_rules_of(file)]
 
     def folders(self, kind: Kind) -> list[str]:
         """The configured folders of the kind."""
@@ -68,47 +68,49 @@ class RulesetFiles:
             return ["etc/lists"]
         given: Sequence[FolderConfig] = config.rule_dirs if kind == "rules" else config.decoder_dirs
         return list(
-            dict.fromkeys([*(each.path.strip("/") for each in given), f"ruleset/{kind}", f"etc/{kind}"])
+            dict.fromkeys(
+                [*(directory.path.strip("/") for directory in given), f"ruleset/{kind}", f"etc/{kind}"]
+            )
         )
 
     def folder_exists(self, folder: str) -> bool:
         """True when the folder exists on this disk."""
         return (self._root / folder).is_dir()
 
-    def _files(self, kind: Kind, suffix: str = ".xml") -> list[RulesetFile]:
-        found = []
+    def _read_files(self, kind: Kind, suffix: str = ".xml") -> list[RulesetFile]:
+        files = []
         for folder in self.folders(kind):
-            for name, place in self._names(kind, folder, suffix):
-                content = self._content(place, name)
+            for name, place in self._list_file_names(kind, folder, suffix):
+                content = self._read_content(place, name)
                 if content is not None:
-                    found.append(RulesetFile(name, place, self._is_enabled(kind, place, name), content))
-                if len(found) > MAX_FILES:
+                    files.append(RulesetFile(name, place, self._is_enabled(kind, place, name), content))
+                if len(files) > MAX_FILES:
                     raise StoreError(folder, f"more than {MAX_FILES} files")
-        return found
+        return files
 
-    def _names(self, kind: Kind, folder: str, suffix: str) -> list[tuple[str, str]]:
+    def _list_file_names(self, kind: Kind, folder: str, suffix: str) -> list[tuple[str, str]]:
         """(name, folder) of the files. Lists may also be in subfolders."""
         base = self._root / folder
         if not base.is_dir():
             return []
         if kind != "lists":
-            return sorted((path.name, folder) for path in base.glob(f"*{suffix}") if _is_plain(path))
+            return sorted((path.name, folder) for path in base.glob(f"*{suffix}") if _is_visible_file(path))
         return sorted(
             (path.name, str(path.parent.relative_to(self._root)))
             for path in base.rglob("*")
-            if path.suffix != ".cdb" and _is_plain(path)
+            if path.suffix != ".cdb" and _is_visible_file(path)
         )
 
     def _is_enabled(self, kind: Kind, folder: str, name: str) -> bool:
         config = self._config()
         if kind == "lists":
-            return f"{folder}/{name}" in {each.partition(".cdb")[0] for each in config.lists}
+            return f"{folder}/{name}" in {list_path.partition(".cdb")[0] for list_path in config.lists}
         excluded = config.rule_exclude if kind == "rules" else config.decoder_exclude
         given = config.rule_dirs if kind == "rules" else config.decoder_dirs
-        is_loaded = folder in [each.path.strip("/") for each in given]
+        is_loaded = folder in [directory.path.strip("/") for directory in given]
         return is_loaded and f"{folder}/{name}" not in excluded and name not in excluded
 
-    def _content(self, folder: str, name: str) -> bytes | None:
+    def _read_content(self, folder: str, name: str) -> bytes | None:
         """The file's content; None for a link that leaves the allowed folders, because nodes do not share it either."""
         if (self._root / folder / name).is_symlink():
             try:
@@ -127,19 +129,19 @@ class RulesetFiles:
             )
         return content
 
-    def _items(self, kind: Kind) -> list[Item]:
-        found: list[Item] = []
-        for file in self._files(kind):
+    def _read_items(self, kind: Kind) -> list[Item]:
+        parsed_items: list[Item] = []
+        for file in self._read_files(kind):
             key = (kind, file.path)
             known = self._parsed.get(key)
             if known is None or known[0] != file:
                 known = self._parsed[key] = (file, _PARSERS[kind](file))
             self._parsed.move_to_end(key)
-            found += known[1]
+            parsed_items += known[1]
         while len(self._parsed) > MAX_PARSED:
             self._parsed.popitem(last=False)
-        return items.with_moved_ids(found) if kind == "rules" else found
+        return items.with_moved_ids(parsed_items) if kind == "rules" else parsed_items
 
 
-def _is_plain(path: Path) -> bool:
+def _is_visible_file(path: Path) -> bool:
     return path.is_file() and not path.name.startswith(".")

@@ -8,11 +8,15 @@ from typing import Any
 from garrison.api.agents.group_views import agent_conf_faults
 from garrison.api.http import envelope
 from garrison.api.http.errors import failure
-from garrison.api.http.parameters import file_content
+from garrison.api.http.parameters import decode_file_content
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.api.ruleset.items import malformed_line
-from garrison.api.ruleset.logtest_views import explained_result, logtest_data, logtest_parameters
+from garrison.api.ruleset.items import find_malformed_line
+from garrison.api.ruleset.logtest_views import (
+    extract_explained_result,
+    extract_logtest_data,
+    logtest_parameters,
+)
 from garrison.core.errors import Diagnostic
 
 RIGHTS = {
@@ -37,8 +41,8 @@ async def validate(call: Call, api: Api) -> dict[str, Any]:
     name = call["file"] or (
         "agent.conf" if kind == "agent.conf" else "list" if kind == "list" else f"new_{kind}.xml"
     )
-    faults = await _faults(api, kind, name, call.body)
-    return envelope.data_result(_fault_list(faults))
+    faults = await _find_diagnostics(api, kind, name, call.body)
+    return envelope.data_result(_format_diagnostics(faults))
 
 
 async def try_draft(call: Call, api: Api) -> dict[str, Any]:
@@ -48,28 +52,34 @@ async def try_draft(call: Call, api: Api) -> dict[str, Any]:
     call.rights.require("logtest:run")
     call.rights.require_on_any_resource(RIGHTS[kind])
     asked = [logtest_parameters(body, log) for log in logs]
-    content = file_content(body["text"])
-    faults, replies = await api.cluster.try_with(_path(kind, name), content, asked)
+    content = decode_file_content(body["text"])
+    faults, replies = await api.cluster.try_with(_build_custom_file_path(kind, name), content, asked)
     return envelope.data_result(
-        {**_fault_list(faults), "trials": [explained_result(logtest_data(each)) for each in replies]}
+        {
+            **_format_diagnostics(faults),
+            "trials": [extract_explained_result(extract_logtest_data(reply)) for reply in replies],
+        }
     )
 
 
-def _fault_list(faults: Sequence[Diagnostic]) -> dict[str, Any]:
-    return {"faults": [_item(each) for each in faults[:MAX_SHOWN]], "count": len(faults)}
+def _format_diagnostics(faults: Sequence[Diagnostic]) -> dict[str, Any]:
+    return {
+        "faults": [_format_diagnostic(diagnostic) for diagnostic in faults[:MAX_SHOWN]],
+        "count": len(faults),
+    }
 
 
-def _path(kind: str, name: str) -> str:
+def _build_custom_file_path(kind: str, name: str) -> str:
     if not name.endswith(".xml"):
         raise failure(1307, f"file: '{name[:60]}' does not end with .xml")
     return f"etc/{kind}/{name}"
 
 
-async def _faults(api: Api, kind: str, name: str, content: bytes) -> Sequence[Diagnostic]:
+async def _find_diagnostics(api: Api, kind: str, name: str, content: bytes) -> Sequence[Diagnostic]:
     if kind == "agent.conf":
         return (await api.thread_pool(lambda: agent_conf_faults(content, name, api)))[1]
     if kind == "list":
-        line = malformed_line(content)
+        line = find_malformed_line(content)
         return (
             [
                 Diagnostic(
@@ -82,10 +92,10 @@ async def _faults(api: Api, kind: str, name: str, content: bytes) -> Sequence[Di
             if line
             else []
         )
-    return await api.cluster.faults_with(_path(kind, name), content)
+    return await api.cluster.faults_with(_build_custom_file_path(kind, name), content)
 
 
-def _item(fault: Diagnostic) -> dict[str, Any]:
+def _format_diagnostic(fault: Diagnostic) -> dict[str, Any]:
     return {
         "file": fault.path,
         "line": fault.line,

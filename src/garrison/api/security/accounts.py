@@ -43,7 +43,7 @@ RENEWED_FOR_S = 12 * 3600
 """Time after the password during which tokens are renewed."""
 
 
-def hashing_pool(threads: int) -> ThreadPoolExecutor:
+def create_hashing_pool(threads: int) -> ThreadPoolExecutor:
     """Threads for passwords alone, because each takes a core for 50 ms. One core stays free for the event loop."""
     maximum = max(1, (os.cpu_count() or 1) - 1)
     return ThreadPoolExecutor(
@@ -80,21 +80,21 @@ class Accounts:
         self._attempts = WindowLimit(
             settings.get("access.max_login_attempts"), settings.get("access.block_time")
         )
-        self._hashing = hashing_pool(settings.get("authentication_pool_size"))
+        self._hashing = create_hashing_pool(settings.get("authentication_pool_size"))
         self._waiting = 0
         self.failed_logins = 0
 
     async def hashed(self, password: str) -> str:
         """The hash of a new password, ready to be stored."""
         salt, loop = self._entropy.bytes(16), asyncio.get_running_loop()
-        return await loop.run_in_executor(self._hashing, passwords.hashed, password, salt)
+        return await loop.run_in_executor(self._hashing, passwords.hash_password, password, salt)
 
     async def log_in(
         self, name: str, password: str, address: str, given: dict[str, Any] | None = None
     ) -> str:
         """Return a new token. Errors 401, 6000 (too many failures from the address), 6004 (no context allowed for the
         user)."""
-        user = await self._authenticated_user(name, password, address)
+        user = await self._authenticate_user(name, password, address)
         security, now = self.store.security(), self._clock.now()
         if given is not None and not user.allow_run_as:
             raise failure(6004)
@@ -114,32 +114,32 @@ class Accounts:
         """A new token for the same caller. It ends at the latest RENEWED_FOR_S after the log-in."""
         now = self._clock.now()
         if caller.claims is None:
-            raise unauthorized("Only a token can be renewed: log in", "Bearer")
+            raise unauthorized_error("Only a token can be renewed: log in", "Bearer")
         left_s = caller.claims.since + RENEWED_FOR_S - int(now.timestamp())
         if left_s <= 0:
-            raise unauthorized("The password was given too long ago: log in again", "Bearer")
+            raise unauthorized_error("The password was given too long ago: log in again", "Bearer")
         return self.store.keys().sign(caller.claims, now, min(self.store.security().token_s, left_s))
 
-    async def _authenticated_user(self, name: str, password: str, address: str) -> User:
+    async def _authenticate_user(self, name: str, password: str, address: str) -> User:
         blocked_s = self._attempts.take(address, self._clock.monotonic())
         if blocked_s:
             raise failure(6000, Retry_After=str(int(blocked_s) + 1))
-        user = await self._checked(name, password)
+        user = await self._verify_password(name, password)
         if user is None:
             self.failed_logins += 1
             log.warning(
                 "Log-in to the API refused: user '%s' from %s", printable(name, 64), printable(address, 60)
             )
-            raise unauthorized("Invalid credentials", "Basic")
+            raise unauthorized_error("Invalid credentials", "Basic")
         self._attempts.give_back(address)
         return user
 
-    async def checked_caller(self, name: str, password: str, address: str) -> Caller:
+    async def authenticate_caller(self, name: str, password: str, address: str) -> Caller:
         """The caller with this name and password; errors as of `log_in`."""
-        user = await self._authenticated_user(name, password, address)
+        user = await self._authenticate_user(name, password, address)
         return Caller(user, user.roles, self.store.security().rights(user.roles))
 
-    async def _checked(self, name: str, password: str) -> User | None:
+    async def _verify_password(self, name: str, password: str) -> User | None:
         if self._waiting >= MAX_WAITING:
             raise failure(6001, "too many log-ins are under way", Retry_After="5")
         if len(password) > MAX_PASSWORD_CHARS:
@@ -166,15 +166,15 @@ class Accounts:
         try:
             claims = self.store.keys().read(token, self._clock.now())
         except PeerError as error:
-            raise unauthorized(error.reason, "Bearer") from error
-        caller = self._caller_of(claims)
+            raise unauthorized_error(error.reason, "Bearer") from error
+        caller = self._resolve_caller(claims)
         if caller is None and await self.store.refresh():
-            caller = self._caller_of(claims)
+            caller = self._resolve_caller(claims)
         if caller is None:
-            raise unauthorized("The token is no longer valid: log in again", "Bearer")
+            raise unauthorized_error("The token is no longer valid: log in again", "Bearer")
         return caller
 
-    def _caller_of(self, claims: TokenClaims) -> Caller | None:
+    def _resolve_caller(self, claims: TokenClaims) -> Caller | None:
         security = self.store.security()
         user = self.store.admitted_user(claims.user)
         if user is None or (claims.is_run_as and not user.allow_run_as):
@@ -185,6 +185,6 @@ class Accounts:
         return Caller(user, roles, security.rights(roles), claims.is_run_as, claims)
 
 
-def unauthorized(detail: str, scheme: str) -> ApiError:
+def unauthorized_error(detail: str, scheme: str) -> ApiError:
     """Error 401; `scheme` is the authentication method to use."""
     return ApiError(401, detail, headers={"WWW-Authenticate": f'{scheme} realm="Garrison"'})

@@ -22,31 +22,31 @@ UNKNOWN_NODE = "unknown-node"
 
 def require_declared_rights(call: Call, api: Api, route: Route) -> None:
     """Error 4000 unless the caller has the rights that the route declares."""
-    named = {each.name for each in route.path_values}
+    named = {parameter.name for parameter in route.path_values}
     for action in route.actions:
         kinds = ACTIONS[action][1]
-        things = [kind for kind in kinds if _parameter_of(kind) in named]
+        things = [kind for kind in kinds if _get_path_parameter_name(kind) in named]
         if kinds == NONE:
             call.rights.require(action)
         elif route.path.startswith(OWN):
             call.rights.require_on_any_resource(action)
         for kind in things:
-            thing = call[_parameter_of(kind)]
+            thing = call[_get_path_parameter_name(kind)]
             call.rights.require(action, facts_of(api, thing) if kind == "agent:id" else {kind: (thing,)})
 
 
-def _parameter_of(kind: str) -> str:
+def _get_path_parameter_name(kind: str) -> str:
     """The path parameter for a kind of resource: `agent_id` for `agent:id`, `filename` for each kind of file."""
     return "filename" if kind.endswith(":file") else kind.replace(":", "_")
 
 
-def answering_node(call: Call, api: Api, route: Route) -> str:
+def find_answering_node(call: Call, api: Api, route: Route) -> str:
     """The node that answers the route, as far as the caller may see it.
 
     This node answers for itself, the master for everything else.
     """
     cluster = api.cluster
-    name = next((each.name for each in cluster.nodes() if each.type == "master"), cluster.name)
+    name = next((node.name for node in cluster.nodes() if node.type == "master"), cluster.name)
     if route.path.startswith(("/manager", "/events")):
         name = cluster.name
     return name if call.rights.allows("cluster:read", {"node:id": (name,)}) else UNKNOWN_NODE

@@ -16,7 +16,13 @@ from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.api.security.views import ITEMS, Answer, facts_for, ids_name, item_of
+from garrison.api.security.views import (
+    ITEMS,
+    Answer,
+    build_security_item,
+    ids_parameter_name,
+    make_facts_getter,
+)
 
 Link = Callable[[Security, int, Sequence[int], Failures], tuple[Security, int]]
 
@@ -29,7 +35,7 @@ async def _change_links(
     The caller needs the right on both ends, because the right to change users must not be enough to grant a role.
     """
     action = "security:delete" if is_removal else "security:update"
-    name, given = ITEMS[kind][0].replace(":", "_"), call[ids_name(to)]
+    name, given = ITEMS[kind][0].replace(":", "_"), call[ids_parameter_name(to)]
     number, texts = int(call[name]), result_texts("links", "were removed" if is_removal else "were made")
     call.rights.require(action, {ITEMS[kind][0]: [str(number)]})
 
@@ -44,12 +50,12 @@ async def _change_links(
             failures.add(str(number), 4008)
             return security, ([], failures, 0)
         if "all" in given:
-            linked = [str(each) for each in getattr(getattr(security, kind)[number], to)]
-            wanted = call.rights.visible(action, linked, facts_for(to))
+            linked = [str(item_id) for item_id in getattr(getattr(security, kind)[number], to)]
+            wanted = call.rights.visible(action, linked, make_facts_getter(to))
         else:
-            wanted = call.rights.chosen(action, given, facts_for(to), failures)
-        after, count = link(security, number, [int(each) for each in wanted], failures)
-        return after, ([item_of(after, kind, number)] if count else [], failures, count)
+            wanted = call.rights.chosen(action, given, make_facts_getter(to), failures)
+        after, count = link(security, number, [int(item_id) for item_id in wanted], failures)
+        return after, ([build_security_item(after, kind, number)] if count else [], failures, count)
 
     items, failures, count = await api.accounts.store.change(make)
     return envelope.list_result(items, failures, texts, count)
@@ -78,7 +84,7 @@ async def unlink_roles(call: Call, api: Api) -> Answer:
     return await _change_links(call, api, "users", "roles", link_change.unlink_roles, is_removal=True)
 
 
-def linker(kind: Literal["policies", "rules"], *, is_removal: bool) -> Callable[[Call, Api], Any]:
+def make_link_handler(kind: Literal["policies", "rules"], *, is_removal: bool) -> Callable[[Call, Api], Any]:
     async def change_links(call: Call, api: Api) -> Answer:
         position = call.values.get("position")
         _check_position(position)

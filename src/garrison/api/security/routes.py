@@ -10,22 +10,22 @@ from garrison.access.change import Kind
 from garrison.access.model import MAX_TOKEN_S, MIN_TOKEN_S
 from garrison.api.http import formats
 from garrison.api.http.application import LOG_IN, MAX_CONTEXT_BYTES, RUN_AS
-from garrison.api.http.parameters import BodyMember, Parameter, flag, listing
+from garrison.api.http.parameters import BodyMember, Parameter, flag_parameter, list_parameters
 from garrison.api.http.routes import RESULT, TEXT, Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.api.security import link_views, session_views, views
 
 Answer = dict[str, Any]
 
-RAW = flag("raw", about="only the token as plain text")
+RAW = flag_parameter("raw", about="only the token as plain text")
 
 
-def _ids_of(name: str, *, required: bool = False, takes_all: bool = False) -> Parameter:
+def _build_id_list_parameter(name: str, *, required: bool = False, takes_all: bool = False) -> Parameter:
     form = formats.NUMBERS_OR_ALL if takes_all else formats.NUMBERS
     return Parameter(name=name, form=form, is_list=True, required=required, default=())
 
 
-def _one(name: str) -> Parameter:
+def _build_id_parameter(name: str) -> Parameter:
     return Parameter(name=name, form=formats.NUMBERS, required=True)
 
 
@@ -38,10 +38,10 @@ NEW_NAME = BodyMember(name="name", form=formats.ROLE_NAME, maximum=64, required=
 
 def security_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
     """All operations under /security; `all_routes` returns every operation of the API."""
-    return [*_session_routes(all_routes), *_thing_routes(), *_link_routes()]
+    return [*_session_routes(all_routes), *_security_item_routes(), *_link_routes()]
 
 
-async def _never(call: Call, api: Api) -> Answer:
+async def _unreachable_login_handler(call: Call, api: Api) -> Answer:
     """The application answers log-ins before it calls a handler."""
     raise AssertionError("a log-in reached its handler")
 
@@ -58,18 +58,35 @@ def _session_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
     )
     token: dict[str, Any] = {"query": [RAW], "content_types": (RESULT, TEXT), "has_time_limit": False}
     return [
-        route(f"POST {LOG_IN}", "", "log in", _never, **token),
-        route(f"GET {LOG_IN}", "", "log in", _never, is_deprecated=True, **token),
-        route(f"POST {RUN_AS}", "", "log in with a context", _never, body=context_body, **token),
+        route(f"POST {LOG_IN}", "", "log in", _unreachable_login_handler, **token),
+        route(f"GET {LOG_IN}", "", "log in", _unreachable_login_handler, is_deprecated=True, **token),
+        route(
+            f"POST {RUN_AS}",
+            "",
+            "log in with a context",
+            _unreachable_login_handler,
+            body=context_body,
+            **token,
+        ),
         route(f"DELETE {LOG_IN}", "", "end my sessions", session_views.log_out),
-        route("PUT /security/user/revoke", "security:revoke", "end all sessions", session_views.revoke),
-        route("GET /security/users/me", "", "the caller", session_views.me),
-        route("GET /security/users/me/policies", "", "rights of the caller", session_views.my_policies),
+        route(
+            "PUT /security/user/revoke",
+            "security:revoke",
+            "end all sessions",
+            session_views.revoke_all_tokens,
+        ),
+        route("GET /security/users/me", "", "the caller", session_views.get_current_user),
+        route(
+            "GET /security/users/me/policies",
+            "",
+            "rights of the caller",
+            session_views.get_current_user_policies,
+        ),
         route(
             "GET /security/actions",
             "",
             "actions that policies can allow",
-            session_views.action_lister(all_routes),
+            session_views.make_action_list_handler(all_routes),
             query=[Parameter(name="endpoint", form=formats.ANY, default="")],
         ),
         route(
@@ -80,7 +97,10 @@ def _session_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
             query=[Parameter(name="resource", form=formats.ANY, default="")],
         ),
         route(
-            "GET /security/config", "security:read_config", "the security configuration", session_views.config
+            "GET /security/config",
+            "security:read_config",
+            "the security configuration",
+            session_views.get_config,
         ),
         route(
             "PUT /security/config",
@@ -98,7 +118,7 @@ def _session_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
     ]
 
 
-def _thing_routes() -> list[Route]:
+def _security_item_routes() -> list[Route]:
     new_user = Body(
         members=(
             BodyMember(name="username", form=formats.USER_NAME, maximum=64, required=True),
@@ -110,33 +130,39 @@ def _thing_routes() -> list[Route]:
     members = (actions, replace(actions, name="resources"), BodyMember(name="effect", required=True))
     policy = BodyMember(name="policy", kind="object", members=members)
     rule = BodyMember(name="rule", kind="object")
-    needed = [replace(each, required=True) for each in (policy, rule)]
-    found = []
+    needed = [replace(member, required=True) for member in (policy, rule)]
+    routes = []
     for kind in kinds:
-        name = views.ids_name(kind)
-        query = [_ids_of(name), *listing()]
-        found.append(
-            route(f"GET /security/{kind}", "security:read", f"list {kind}", views.lister(kind), query=query)
+        name = views.ids_parameter_name(kind)
+        query = [_build_id_list_parameter(name), *list_parameters()]
+        routes.append(
+            route(
+                f"GET /security/{kind}",
+                "security:read",
+                f"list {kind}",
+                views.make_list_handler(kind),
+                query=query,
+            )
         )
-        gone = [_ids_of(name, required=True, takes_all=True)]
-        found.append(
+        gone = [_build_id_list_parameter(name, required=True, takes_all=True)]
+        routes.append(
             route(
                 f"DELETE /security/{kind}",
                 "security:delete",
                 f"delete {kind}",
-                views.remover(kind),
+                views.make_delete_handler(kind),
                 query=gone,
             )
         )
     return [
-        *found,
+        *routes,
         route("POST /security/users", "security:create_user", "add a user", views.add_user, body=new_user),
         route(
             "PUT /security/users/{user_id}",
             "security:update",
             "another password",
             views.change_user,
-            path=[_one("user_id")],
+            path=[_build_id_parameter("user_id")],
             body=Body(members=(BodyMember(name="password", maximum=256),)),
         ),
         route(
@@ -144,8 +170,8 @@ def _thing_routes() -> list[Route]:
             "security:edit_run_as",
             "allow an authorization context",
             views.set_run_as,
-            path=[_one("user_id")],
-            query=[flag("allow_run_as")],
+            path=[_build_id_parameter("user_id")],
+            query=[flag_parameter("allow_run_as")],
         ),
         route(
             "POST /security/roles",
@@ -159,7 +185,7 @@ def _thing_routes() -> list[Route]:
             "security:update",
             "rename a role",
             views.change_role,
-            path=[_one("role_id")],
+            path=[_build_id_parameter("role_id")],
             body=Body(members=(NAME,)),
         ),
         route(
@@ -174,7 +200,7 @@ def _thing_routes() -> list[Route]:
             "security:update",
             "change a policy",
             views.change_policy,
-            path=[_one("policy_id")],
+            path=[_build_id_parameter("policy_id")],
             body=Body(members=(NAME, policy)),
         ),
         route(
@@ -189,22 +215,22 @@ def _thing_routes() -> list[Route]:
             "security:update",
             "change a rule",
             views.change_rule,
-            path=[_one("rule_id")],
+            path=[_build_id_parameter("rule_id")],
             body=Body(members=(NAME, rule)),
         ),
     ]
 
 
 def _link_routes() -> list[Route]:
-    user, role = [_one("user_id")], [_one("role_id")]
-    found = [
+    user, role = [_build_id_parameter("user_id")], [_build_id_parameter("role_id")]
+    routes = [
         route(
             "POST /security/users/{user_id}/roles",
             "security:update",
             "give roles to a user",
             link_views.link_roles,
             path=user,
-            query=[_ids_of("role_ids", required=True), POSITION],
+            query=[_build_id_list_parameter("role_ids", required=True), POSITION],
         ),
         route(
             "DELETE /security/users/{user_id}/roles",
@@ -212,22 +238,25 @@ def _link_routes() -> list[Route]:
             "take roles from a user",
             link_views.unlink_roles,
             path=user,
-            query=[_ids_of("role_ids", required=True, takes_all=True)],
+            query=[_build_id_list_parameter("role_ids", required=True, takes_all=True)],
         ),
     ]
     kinds: tuple[Literal["policies", "rules"], ...] = ("policies", "rules")
     for kind in kinds:
         where = f"/security/roles/{{role_id}}/{kind}"
         more = [POSITION] if kind == "policies" else []
-        query = [_ids_of(views.ids_name(kind), required=True), *more]
-        maker, taker = link_views.linker(kind, is_removal=False), link_views.linker(kind, is_removal=True)
-        gone = [_ids_of(views.ids_name(kind), required=True, takes_all=True)]
-        found.append(
+        query = [_build_id_list_parameter(views.ids_parameter_name(kind), required=True), *more]
+        maker, taker = (
+            link_views.make_link_handler(kind, is_removal=False),
+            link_views.make_link_handler(kind, is_removal=True),
+        )
+        gone = [_build_id_list_parameter(views.ids_parameter_name(kind), required=True, takes_all=True)]
+        routes.append(
             route(f"POST {where}", "security:update", f"give {kind} to a role", maker, path=role, query=query)
         )
-        found.append(
+        routes.append(
             route(
                 f"DELETE {where}", "security:delete", f"take {kind} from a role", taker, path=role, query=gone
             )
         )
-    return found
+    return routes

@@ -25,34 +25,34 @@ from garrison.api.security.items import policy_item, role_item, rule_item, user_
 Answer = dict[str, Any]
 
 
-async def me(call: Call, api: Api) -> Answer:
+async def get_current_user(call: Call, api: Api) -> Answer:
     """The caller with complete roles, policies and rules."""
     security = api.accounts.store.security()
     item = user_item(call.caller.user)
-    item["roles"] = [_whole_role(security, role) for role in call.caller.roles if role in security.roles]
+    item["roles"] = [_expand_role(security, role) for role in call.caller.roles if role in security.roles]
     return envelope.list_result([item], None, result_texts("users", "were returned"))
 
 
-def _whole_role(security: Security, number: int) -> Answer:
+def _expand_role(security: Security, number: int) -> Answer:
     role = security.roles[number]
     item = role_item(security, role)
-    item["policies"] = [policy_item(security, security.policies[each]) for each in role.policies]
-    item["rules"] = [rule_item(security, security.rules[each]) for each in role.rules]
+    item["policies"] = [policy_item(security, security.policies[policy_id]) for policy_id in role.policies]
+    item["rules"] = [rule_item(security, security.rules[rule_id]) for rule_id in role.rules]
     return item
 
 
-async def my_policies(call: Call, api: Api) -> Answer:
+async def get_current_user_policies(call: Call, api: Api) -> Answer:
     """The caller's rights: action -> resource -> effect."""
     data: Answer = {**call.rights.listed(), "rbac_mode": call.rights.mode}
     return envelope.data_result(data, "Your rights were returned")
 
 
-def action_lister(routes: Callable[[], Iterable[Route]]) -> Callable[[Call, Api], Any]:
+def make_action_list_handler(routes: Callable[[], Iterable[Route]]) -> Callable[[Call, Api], Any]:
     async def list_actions(call: Call, api: Api) -> Answer:
         of_action: dict[str, list[str]] = {}
-        for each in routes():
-            for action in each.actions:
-                of_action.setdefault(action, []).append(f"{each.method} {each.path}")
+        for route in routes():
+            for action in route.actions:
+                of_action.setdefault(action, []).append(f"{route.method} {route.path}")
         wanted = call["endpoint"]
         if wanted and not any(wanted in ends for ends in of_action.values()):
             raise failure(4020)
@@ -62,7 +62,7 @@ def action_lister(routes: Callable[[], Iterable[Route]]) -> Callable[[Call, Api]
                 "resources": list(resources),
                 "example": {
                     "actions": [name],
-                    "resources": [f"{each}:{rights_table.EXAMPLES[each]}" for each in resources],
+                    "resources": [f"{resource}:{rights_table.EXAMPLES[resource]}" for resource in resources],
                     "effect": "allow",
                 },
                 "related_endpoints": of_action.get(name, []),
@@ -80,12 +80,12 @@ async def resources(call: Call, api: Api) -> Answer:
     wanted = call["resource"]
     if wanted and wanted not in rights_table.RESOURCES:
         raise failure(4019)
-    found = {
+    descriptions = {
         name: {"description": about}
         for name, about in rights_table.RESOURCES.items()
         if not wanted or name == wanted
     }
-    return envelope.data_result(found)
+    return envelope.data_result(descriptions)
 
 
 async def log_out(call: Call, api: Api) -> Answer:
@@ -95,13 +95,13 @@ async def log_out(call: Call, api: Api) -> Answer:
     return envelope.message_result(f"The sessions of {call.caller.user.name} have ended")
 
 
-async def revoke(call: Call, api: Api) -> Answer:
+async def revoke_all_tokens(call: Call, api: Api) -> Answer:
     """End all tokens of all users."""
     await api.accounts.store.change(lambda security: (end_tokens(security, everybody=True), None))
     return envelope.message_result("All sessions have ended")
 
 
-async def config(call: Call, api: Api) -> Answer:
+async def get_config(call: Call, api: Api) -> Answer:
     """The lifetime of tokens, and the mode for actions without a policy."""
     security = api.accounts.store.security()
     return envelope.data_result({"auth_token_exp_timeout": security.token_s, "rbac_mode": security.mode})
@@ -126,7 +126,7 @@ async def reset_config(call: Call, api: Api) -> Answer:
     return envelope.message_result("The security configuration was reset; everybody must log in again")
 
 
-async def renew(call: Call, api: Api) -> dict[str, Any]:
+async def renew_token(call: Call, api: Api) -> dict[str, Any]:
     """Return a new token for the same user, roles and context."""
     return envelope.data_result({"token": api.accounts.renewed(call.caller)})
 
@@ -136,7 +136,7 @@ async def change_password(call: Call, api: Api) -> dict[str, Any]:
     user = call.caller.user
     passwords.check_new_password(call.body["password"])
     try:
-        await api.accounts.checked_caller(user.name, call.body["current"], call.address)
+        await api.accounts.authenticate_caller(user.name, call.body["current"], call.address)
     except ApiError as error:
         if error.status != 401:
             raise

@@ -16,8 +16,8 @@ from garrison.access.rights import Facts
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
-from garrison.api.http.listing import list_page, shape_of
-from garrison.api.http.parameters import list_options
+from garrison.api.http.listing import build_list_page, build_list_shape
+from garrison.api.http.parameters import parse_list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.api.security.items import policy_item, role_item, rule_item, user_item
@@ -32,46 +32,49 @@ ITEMS: dict[Kind, tuple[str, Callable[[Security, Any], Answer]]] = {
     "rules": ("rule:id", rule_item),
 }
 SHAPES = {
-    "users": shape_of(["username", "allow_run_as", "roles"], ident="id", order="id", numbers=["id"]),
-    "roles": shape_of(["name", "policies", "users", "rules"], ident="id", order="id", numbers=["id"]),
-    "policies": shape_of(
+    "users": build_list_shape(["username", "allow_run_as", "roles"], ident="id", order="id", numbers=["id"]),
+    "roles": build_list_shape(["name", "policies", "users", "rules"], ident="id", order="id", numbers=["id"]),
+    "policies": build_list_shape(
         ["name", "policy", "policy.actions", "policy.resources", "policy.effect", "roles"],
         ident="id",
         order="id",
         numbers=["id"],
     ),
-    "rules": shape_of(["name", "rule", "roles"], ident="id", order="id", numbers=["id"]),
+    "rules": build_list_shape(["name", "rule", "roles"], ident="id", order="id", numbers=["id"]),
 }
 
 
-def facts_for(kind: Kind) -> Callable[[str], Facts]:
+def make_facts_getter(kind: Kind) -> Callable[[str], Facts]:
     resource = ITEMS[kind][0]
     return lambda number: {resource: [number]}
 
 
-def ids_name(kind: Kind) -> str:
+def ids_parameter_name(kind: Kind) -> str:
     return {"users": "user_ids", "roles": "role_ids", "policies": "policy_ids", "rules": "rule_ids"}[kind]
 
 
-def item_of(security: Security, kind: Kind, number: int) -> Answer:
+def build_security_item(security: Security, kind: Kind, number: int) -> Answer:
     return ITEMS[kind][1](security, getattr(security, kind)[number])
 
 
 # -- reading ----------------------------------------------------------------------------------------------------
 
 
-def lister(kind: Kind) -> Callable[[Call, Api], Any]:
+def make_list_handler(kind: Kind) -> Callable[[Call, Api], Any]:
     async def list_items(call: Call, api: Api) -> Answer:
         security, failures = api.accounts.store.security(), Failures(are_numbers=True)
-        given = call[ids_name(kind)]
+        given = call[ids_parameter_name(kind)]
         if given:
-            allowed = call.rights.chosen("security:read", given, facts_for(kind), failures)
-            numbers = security_change.known(security, kind, map(int, allowed), failures)
+            allowed = call.rights.chosen("security:read", given, make_facts_getter(kind), failures)
+            numbers = security_change.existing_ids(security, kind, map(int, allowed), failures)
         else:
             every = [str(number) for number in getattr(security, kind)]
-            numbers = [int(each) for each in call.rights.visible("security:read", every, facts_for(kind))]
-        items = [item_of(security, kind, number) for number in numbers]
-        page = list_page(items, list_options(call.values), SHAPES[kind], call.at)
+            numbers = [
+                int(item_id)
+                for item_id in call.rights.visible("security:read", every, make_facts_getter(kind))
+            ]
+        items = [build_security_item(security, kind, number) for number in numbers]
+        page = build_list_page(items, parse_list_options(call.values), SHAPES[kind], call.at)
         return envelope.list_result(page.items, failures, result_texts(kind, "were returned"), page.total)
 
     return list_items
@@ -103,7 +106,9 @@ async def _add_item(
         failures = Failures()
         failures.add(name, error.code, error.message)
         return envelope.list_result([], failures, texts)
-    return envelope.list_result([item_of(api.accounts.store.security(), kind, number)], None, texts)
+    return envelope.list_result(
+        [build_security_item(api.accounts.store.security(), kind, number)], None, texts
+    )
 
 
 async def change_user(call: Call, api: Api) -> Answer:
@@ -169,7 +174,9 @@ async def _change_item(
     if not is_there:
         failures.add(str(number), security_change.MISSING[kind])
         return envelope.list_result([], failures, texts)
-    return envelope.list_result([item_of(api.accounts.store.security(), kind, number)], None, texts)
+    return envelope.list_result(
+        [build_security_item(api.accounts.store.security(), kind, number)], None, texts
+    )
 
 
 async def set_run_as(call: Call, api: Api) -> Answer:
@@ -199,27 +206,27 @@ async def set_run_as(call: Call, api: Api) -> Answer:
     )
 
 
-def remover(kind: Kind) -> Callable[[Call, Api], Any]:
+def make_delete_handler(kind: Kind) -> Callable[[Call, Api], Any]:
     async def remove(call: Call, api: Api) -> Answer:
-        given, texts = call[ids_name(kind)], result_texts(kind, "were deleted")
+        given, texts = call[ids_parameter_name(kind)], result_texts(kind, "were deleted")
         is_all = "all" in given
 
         def make(security: Security) -> tuple[Security, tuple[list[Answer], Failures]]:
             failures = Failures(are_numbers=True)
             every = [str(number) for number in getattr(security, kind)]
             if is_all:
-                allowed = list(call.rights.visible("security:delete", every, facts_for(kind)))
+                allowed = list(call.rights.visible("security:delete", every, make_facts_getter(kind)))
             else:
-                allowed = call.rights.chosen("security:delete", given, facts_for(kind), failures)
+                allowed = call.rights.chosen("security:delete", given, make_facts_getter(kind), failures)
             numbers = []
-            for number in security_change.known(security, kind, map(int, allowed), failures):
+            for number in security_change.existing_ids(security, kind, map(int, allowed), failures):
                 if is_reserved(number):
                     failures.add(str(number), security_change.RESERVED[kind])
                 elif kind == "users" and number == call.caller.user.id:
                     failures.add(str(number), 5008)
                 else:
                     numbers.append(number)
-            items = [item_of(security, kind, number) for number in numbers]
+            items = [build_security_item(security, kind, number) for number in numbers]
             after = security_change.remove(security, kind, numbers) if numbers else security
             return after, (items, Failures(are_numbers=True) if is_all else failures)
 
@@ -243,7 +250,7 @@ async def change_role(call: Call, api: Api) -> Answer:
     name = call.body.get("name")
     if name is None:
         raise failure(4001)
-    return await _change_permitted(
+    return await _authorize_and_change_item(
         call,
         api,
         "roles",
@@ -252,7 +259,7 @@ async def change_role(call: Call, api: Api) -> Answer:
     )
 
 
-async def _change_permitted(
+async def _authorize_and_change_item(
     call: Call, api: Api, kind: Kind, name: str, change: Callable[[Security, int], Security]
 ) -> Answer:
     number, texts = int(call[name]), result_texts(kind, "were changed")
@@ -277,7 +284,7 @@ async def change_policy(call: Call, api: Api) -> Answer:
     name, content = call.body.get("name"), call.body.get("policy")
     if name is None and content is None:
         raise failure(4001)
-    return await _change_permitted(
+    return await _authorize_and_change_item(
         call,
         api,
         "policies",
@@ -299,7 +306,7 @@ async def change_rule(call: Call, api: Api) -> Answer:
     name, rule = call.body.get("name"), call.body.get("rule")
     if name is None and rule is None:
         raise failure(4001)
-    return await _change_permitted(
+    return await _authorize_and_change_item(
         call,
         api,
         "rules",

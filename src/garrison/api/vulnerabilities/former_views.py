@@ -7,20 +7,20 @@ from collections import Counter
 from garrison.api.agents.routes import AGENT
 from garrison.api.http import envelope
 from garrison.api.http.envelope import result_texts
-from garrison.api.http.listing import list_page, shape_of
-from garrison.api.http.parameters import LIMIT, Parameter, list_options, listing
+from garrison.api.http.listing import build_list_page, build_list_shape
+from garrison.api.http.parameters import LIMIT, Parameter, list_parameters, parse_list_options
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.api.vulnerabilities.views import (
     READ,
     RETURNED,
     WORDS,
-    all_findings,
+    build_host_filter,
     call_local_node,
-    host_filter,
+    fetch_all_findings,
 )
 from garrison.core.rpc import Document
-from garrison.vulnerabilities.exports import former_item
+from garrison.vulnerabilities.exports import to_legacy_api_item
 from garrison.vulnerabilities.rpc import ListExposedHosts, ShowExposure, ShowFeed
 
 _FILTERS = ("architecture", "cve", "name", "version", "type", "status", "severity")
@@ -35,63 +35,72 @@ _FIELDS = (
     "updated",
     "external_references",
 )
-_SHAPE = shape_of(_FIELDS, order="name", numbers=_SCORES)
+_SHAPE = build_list_shape(_FIELDS, order="name", numbers=_SCORES)
 
 
-def former_routes() -> list[Route]:
+def legacy_vulnerability_routes() -> list[Route]:
     """The four operations of 4.7."""
     one = "GET /vulnerability/{agent_id}"
     filters = [Parameter(name=name, form=WORDS, default="") for name in _FILTERS]
     field = Parameter(name="field", choices=_FIELDS, required=True)
     return [
-        route("PUT /vulnerability", READ, "judge all hosts now", _scan),
-        route(one, READ, "vulnerabilities of an agent", _list, path=[AGENT], query=[*listing(), *filters]),
-        route(f"{one}/last_scan", READ, "times of the last feed and inventory", _last_scan, path=[AGENT]),
+        route("PUT /vulnerability", READ, "judge all hosts now", _run_scan),
+        route(
+            one,
+            READ,
+            "vulnerabilities of an agent",
+            _list_findings,
+            path=[AGENT],
+            query=[*list_parameters(), *filters],
+        ),
+        route(f"{one}/last_scan", READ, "times of the last feed and inventory", _get_last_scan, path=[AGENT]),
         route(
             f"{one}/summary/{{field}}",
             READ,
             "counts by a field",
-            _summary,
+            _summarize_findings,
             path=[AGENT, field],
             query=[LIMIT],
         ),
     ]
 
 
-async def _items(call: Call, api: Api) -> list[Document]:
-    findings = await all_findings(api, host_filter(call, api))
-    return await api.thread_pool(lambda: list(map(former_item, findings)))
+async def _load_findings(call: Call, api: Api) -> list[Document]:
+    findings = await fetch_all_findings(api, build_host_filter(call, api))
+    return await api.thread_pool(lambda: list(map(to_legacy_api_item, findings)))
 
 
-async def _list(call: Call, api: Api) -> Document:
-    items = await _items(call, api)
+async def _list_findings(call: Call, api: Api) -> Document:
+    items = await _load_findings(call, api)
     for name in filter(call.__getitem__, _FILTERS):
-        items = [each for each in items if each.get(name, "").lower() == call[name].lower()]
-    page = await api.thread_pool(lambda: list_page(items, list_options(call.values), _SHAPE, call.at))
+        items = [finding for finding in items if finding.get(name, "").lower() == call[name].lower()]
+    page = await api.thread_pool(
+        lambda: build_list_page(items, parse_list_options(call.values), _SHAPE, call.at)
+    )
     return envelope.list_result(page.items, None, RETURNED, page.total)
 
 
-async def _summary(call: Call, api: Api) -> Document:
+async def _summarize_findings(call: Call, api: Api) -> Document:
     field = call["field"]
-    counts = Counter(str(each[field]) for each in await _items(call, api) if field in each)
+    counts = Counter(str(finding[field]) for finding in await _load_findings(call, api) if field in finding)
     return envelope.data_result({field: dict(counts.most_common(call["limit"]))})
 
 
-async def _last_scan(call: Call, api: Api) -> Document:
+async def _get_last_scan(call: Call, api: Api) -> Document:
     """A new feed counts as a full scan, and a change of the inventory as a partial one."""
-    hosts = await call_local_node(api, ListExposedHosts(host_filter(call, api)))
+    hosts = await call_local_node(api, ListExposedHosts(build_host_filter(call, api)))
     imported = (await call_local_node(api, ShowFeed())).imported
     times = (
         (imported, max(imported, hosts.items[0].inventory_changed))
         if imported and hosts.items
         else (None, None)
     )
-    full, partial = (each and f"{each:%Y-%m-%dT%H:%M:%SZ}" for each in times)
+    full, partial = (scan_time and f"{scan_time:%Y-%m-%dT%H:%M:%SZ}" for scan_time in times)
     item = {"last_full_scan": full, "last_partial_scan": partial}
     return envelope.list_result([item], None, result_texts("scan times", "were returned"))
 
 
-async def _scan(call: Call, api: Api) -> Document:
+async def _run_scan(call: Call, api: Api) -> Document:
     """Every read judges the hosts that changed, so this only makes this node's next read faster."""
     call.rights.require_on_any_resource(READ)
     await call_local_node(api, ShowExposure())

@@ -9,15 +9,15 @@ from typing import Any
 from msgspec.structs import replace
 
 from garrison.api.agents.routes import AGENT, AGENTS
-from garrison.api.agents.views import required_row, selected
+from garrison.api.agents.views import required_row, select_rows
 from garrison.api.alerts.filter import parameter_time
 from garrison.api.http import envelope, formats
 from garrison.api.http.envelope import ApiReply, Failures, result_texts
 from garrison.api.http.errors import failure
-from garrison.api.http.parameters import Parameter, flag
+from garrison.api.http.parameters import Parameter, flag_parameter
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
-from garrison.core.rpc import A, Document, Request, encode, plain
+from garrison.core.rpc import A, Document, Request, encode, to_json_values
 from garrison.hosts.schema import agent_number
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.feeds.model import CVE
@@ -63,8 +63,8 @@ _FILTERS = (
     Parameter(
         name="severity", choices=("critical", "high", "medium", "low", "untriaged"), is_list=True, default=()
     ),
-    flag("exploited", about="only CVEs in CISA's catalog"),
-    flag("fixable", about="only findings with a fixed version"),
+    flag_parameter("exploited", about="only CVEs in CISA's catalog"),
+    flag_parameter("fixable", about="only findings with a fixed version"),
 )
 _LIST = (
     *_FILTERS,
@@ -82,20 +82,44 @@ def finding_routes() -> list[Route]:
     form = Parameter(name="format", choices=tuple(_EXPORTS), default="csv")
     get, host = f"GET {ROOT}", f"GET {ROOT}/hosts/{{agent_id}}"
     return [
-        route(get, READ, "CVEs of the fleet", partial(_list, ListCves), query=[*_LIST, order]),
-        route(f"{get}/findings", READ, "findings with reasons", partial(_list, ListFindings), query=_LIST),
-        route(f"{get}/hosts", READ, "hosts by findings", partial(_list, ListExposedHosts), query=_LIST),
-        route(f"{get}/updates", READ, "most useful updates", partial(_list, ListPackageUpdates), query=_LIST),
-        route(f"{get}/summary", READ, "numbers of findings", partial(_count, ShowExposure), query=_FILTERS),
+        route(get, READ, "CVEs of the fleet", partial(_list_findings, ListCves), query=[*_LIST, order]),
         route(
-            f"{get}/trend", READ, "findings by day", partial(_count, ShowFindingTrend), query=[*_HOSTS, days]
+            f"{get}/findings",
+            READ,
+            "findings with reasons",
+            partial(_list_findings, ListFindings),
+            query=_LIST,
         ),
-        route(f"{get}/feeds", READ, "the feed and its sources", _feeds),
+        route(
+            f"{get}/hosts", READ, "hosts by findings", partial(_list_findings, ListExposedHosts), query=_LIST
+        ),
+        route(
+            f"{get}/updates",
+            READ,
+            "most useful updates",
+            partial(_list_findings, ListPackageUpdates),
+            query=_LIST,
+        ),
+        route(
+            f"{get}/summary",
+            READ,
+            "numbers of findings",
+            partial(_count_findings, ShowExposure),
+            query=_FILTERS,
+        ),
+        route(
+            f"{get}/trend",
+            READ,
+            "findings by day",
+            partial(_count_findings, ShowFindingTrend),
+            query=[*_HOSTS, days],
+        ),
+        route(f"{get}/feeds", READ, "the feed and its sources", _get_feed_status),
         route(
             f"{host}/cves/{{cve}}",
             READ,
             "the chain behind a verdict",
-            _explain,
+            _explain_cve,
             path=[AGENT, cve],
             query=_TIME,
         ),
@@ -103,7 +127,7 @@ def finding_routes() -> list[Route]:
             f"{host}/export",
             READ,
             "a host's findings as a file",
-            _export,
+            _export_findings,
             path=[AGENT],
             query=[form, *_TIME],
             content_types=tuple(_EXPORTS.values()),
@@ -116,26 +140,26 @@ async def call_local_node(api: Api, request: Request[A]) -> A:
     return await api.cluster.ask(api.cluster.name, request)
 
 
-def named(api: Api, item: object) -> Document:
+def to_json_with_agent_name(api: Api, item: object) -> Document:
     """Return an item as JSON, with `agent_name` beside its `agent`."""
-    members: Document = plain(item)
+    members: Document = to_json_values(item)
     if "agent" in members:
         agent = api.agents.agent(members["agent"])
         members["agent_name"] = agent.name if agent else ""
     return members
 
 
-def host_filter(call: Call, api: Api) -> FindingFilter:
+def build_host_filter(call: Call, api: Api) -> FindingFilter:
     """Return the filter for the agent in the path. Errors 1701, 4000."""
     return FindingFilter(agents=[agent_number(required_row(call, api, READ, call["agent_id"]).agent.id)])
 
 
-async def all_findings(api: Api, wanted: FindingFilter) -> list[HostFinding]:
+async def fetch_all_findings(api: Api, wanted: FindingFilter) -> list[HostFinding]:
     """Return all findings of one host."""
     return (await call_local_node(api, ListFindings(wanted))).items
 
 
-def _with_values(wanted: FindingFilter, call: Call) -> FindingFilter:
+def _apply_call_parameters(wanted: FindingFilter, call: Call) -> FindingFilter:
     values = {name: value for name, value in call.values.items() if name in FindingFilter.__struct_fields__}
     if text := values.pop("as_of", ""):
         values["as_of"] = datetime.fromtimestamp(
@@ -144,55 +168,64 @@ def _with_values(wanted: FindingFilter, call: Call) -> FindingFilter:
     return replace(wanted, **values)
 
 
-def _fleet_filter(call: Call, api: Api, failures: Failures) -> FindingFilter:
+def _build_fleet_filter(call: Call, api: Api, failures: Failures) -> FindingFilter:
     call.rights.require_on_any_resource(READ)
     group, agents = call["group"], None
     sees_all = call.rights.allows_all(READ, "agent:id")
     if group and sees_all and not api.groups.group_exists(group):  # a typo must not look like a clean group
         raise failure(1710, f"there is no group {group[:60]!r}")
     if call["agents_list"] or group or not sees_all:
-        rows = selected(call, api, READ, call["agents_list"], failures)
+        rows = select_rows(call, api, READ, call["agents_list"], failures)
         agents = [agent_number(row.agent.id) for row in rows if not group or group in row.agent.groups]
-    return _with_values(FindingFilter(agents=agents), call)
+    return _apply_call_parameters(FindingFilter(agents=agents), call)
 
 
-async def _list(kind: type[FindingQuery[ReportPage[Any]]], call: Call, api: Api) -> Document:
+async def _list_findings(kind: type[FindingQuery[ReportPage[Any]]], call: Call, api: Api) -> Document:
     failures = Failures()
-    page = await call_local_node(api, kind(await api.thread_pool(lambda: _fleet_filter(call, api, failures))))
-    answer = envelope.list_result([named(api, each) for each in page.items], failures, RETURNED, page.total)
-    answer["data"]["feed_built"] = plain(page.feed_built)
+    page = await call_local_node(
+        api, kind(await api.thread_pool(lambda: _build_fleet_filter(call, api, failures)))
+    )
+    answer = envelope.list_result(
+        [to_json_with_agent_name(api, row) for row in page.items], failures, RETURNED, page.total
+    )
+    answer["data"]["feed_built"] = to_json_values(page.feed_built)
     return answer
 
 
-async def _count(kind: type[FindingQuery[Any]], call: Call, api: Api) -> Document:
+async def _count_findings(kind: type[FindingQuery[Any]], call: Call, api: Api) -> Document:
     failures = Failures()
-    wanted = await api.thread_pool(lambda: _fleet_filter(call, api, failures))
+    wanted = await api.thread_pool(lambda: _build_fleet_filter(call, api, failures))
     if failures:
         raise failure(failures.items()[-1]["error"]["code"])
-    return envelope.data_result(plain(await call_local_node(api, kind(wanted))))
+    return envelope.data_result(to_json_values(await call_local_node(api, kind(wanted))))
 
 
-async def _feeds(call: Call, api: Api) -> Document:
+async def _get_feed_status(call: Call, api: Api) -> Document:
     call.rights.require_on_any_resource(READ)
-    return envelope.data_result(plain(await call_local_node(api, ShowFeed())))
+    return envelope.data_result(to_json_values(await call_local_node(api, ShowFeed())))
 
 
-async def _explain(call: Call, api: Api) -> Document:
+async def _explain_cve(call: Call, api: Api) -> Document:
     return envelope.data_result(
-        named(api, await call_local_node(api, ExplainCve(_with_values(host_filter(call, api), call))))
+        to_json_with_agent_name(
+            api,
+            await call_local_node(
+                api, ExplainCve(_apply_call_parameters(build_host_filter(call, api), call))
+            ),
+        )
     )
 
 
-async def _export(call: Call, api: Api) -> ApiReply:
+async def _export_findings(call: Call, api: Api) -> ApiReply:
     agent = required_row(call, api, READ, call["agent_id"]).agent
-    wanted = _with_values(FindingFilter(agents=[agent_number(agent.id)], state="all"), call)
+    wanted = _apply_call_parameters(FindingFilter(agents=[agent_number(agent.id)], state="all"), call)
     if not (
         exposures := (await call_local_node(api, ListExposedHosts(wanted))).items
     ):  # no file may look like a clean host
         raise failure(
             1307, f"agent {agent.id} cannot be judged: there is no feed, or no inventory for that time"
         )
-    findings = await all_findings(api, wanted)
+    findings = await fetch_all_findings(api, wanted)
     if call["format"] == "csv":
         suffix, content = "csv", await api.thread_pool(lambda: exports.to_csv(findings))
     else:

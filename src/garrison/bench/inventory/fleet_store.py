@@ -47,48 +47,61 @@ class MeasuredFleet:
             self._result.note,
         )
         with closing(self._db):
-            self._scan(hosts[:1], 0)
+            self._play_first_scans(hosts[:1], 0)
             first_bytes = self._size_bytes()
-            self._scan(hosts[1:], 1)
-            note("store: CPU for a row of a first scan", self._cost_s() * 1e6, "µs", "less")
+            self._play_first_scans(hosts[1:], 1)
+            note(
+                "store: CPU for a row of a first scan", self._measure_cpu_per_message_s() * 1e6, "µs", "less"
+            )
             for day in range(DAYS):
                 self._moment += DAY
-                self._apply((agent, each) for agent, host in enumerate(hosts) for each in host.changes(day))
-            note("store: CPU for a change", self._cost_s() * 1e6, "µs", "less")
+                self._apply_messages(
+                    (agent, message) for agent, host in enumerate(hosts) for message in host.changes(day)
+                )
+            note("store: CPU for a change", self._measure_cpu_per_message_s() * 1e6, "µs", "less")
             further_bytes = (self._size_bytes() - first_bytes) / max(1, len(hosts) - 1)
             note(f"store: disk for each further host, {DAYS} days", further_bytes / 1e6, "MB", "less")
-            self._apply((agent, each) for agent, host in enumerate(hosts) for each in host.checks())
-            self._cost_s()
-            self._copy(len(hosts), agents)
+            self._apply_messages(
+                (agent, message) for agent, host in enumerate(hosts) for message in host.checks()
+            )
+            self._measure_cpu_per_message_s()
+            self._copy_host_rows(len(hosts), agents)
             note(f"store: disk for {agents} hosts", self._size_bytes() / 1e6, "MB", "less")
-            hours = [list(chain(*host.quiet_hour())) for host in hosts]
+            hours = [list(chain(*host.build_quiet_hour_messages())) for host in hosts]
             sample = range(0, agents, max(1, agents // 500))
-            if self._apply(
-                ((agent, each) for agent in sample for each in hours[agent % len(hosts)]), QUIET_BATCH
+            if self._apply_messages(
+                ((agent, message) for agent in sample for message in hours[agent % len(hosts)]), QUIET_BATCH
             ):
                 self._result.problems.append("the store differs from its hosts")
-            note("store: a quiet day", self._cost_s() * agents * DAILY_MESSAGES / 864, "% of a core", "less")
+            note(
+                "store: a quiet day",
+                self._measure_cpu_per_message_s() * agents * DAILY_MESSAGES / 864,
+                "% of a core",
+                "less",
+            )
         package = scan.packages[DAYS]
         name, bound = str(package["name"]), rpm_key(f"{package['version']}+1")
-        self._time(
-            "hosts with a package below a version", agents, lambda found: _count_older(found, name, bound)
+        self._time_query(
+            "hosts with a package below a version",
+            agents,
+            lambda found: _count_hosts_with_older_package(found, name, bound),
         )
-        self._time(
+        self._time_query(
             f"one host {DAYS} days ago", ROWS, lambda found: _count_rows(found, self._began + DAY // 2)
         )
 
-    def _scan(self, hosts: Sequence[SimilarHost], first: int) -> None:
+    def _play_first_scans(self, hosts: Sequence[SimilarHost], first: int) -> None:
         """Play first scans side by side: each agent sends ten rows in its turn."""
         scans = []
         for agent, host in enumerate(hosts, first):
-            answers = self._apply((agent, each) for each in host.checks())
+            answers = self._apply_messages((agent, check) for check in host.checks())
             scans.append(batched(chain(*map(host.answer, answers), host.assessment()), 10))
         turns = zip_longest(*scans)
-        self._apply(
+        self._apply_messages(
             (agent, row) for turn in turns for agent, rows in enumerate(turn, first) for row in rows or ()
         )
 
-    def _apply(self, messages: Iterable[tuple[int, bytes]], size: int = BUSY_BATCH) -> list[bytes]:
+    def _apply_messages(self, messages: Iterable[tuple[int, bytes]], size: int = BUSY_BATCH) -> list[bytes]:
         answers: list[bytes] = []
         for some in batched(messages, size):
             number = self._writer.position.sequence + 1
@@ -102,7 +115,7 @@ class MeasuredFleet:
             self._result.problems += outcome.faults.values()
         return answers
 
-    def _cost_s(self) -> float:
+    def _measure_cpu_per_message_s(self) -> float:
         """Return the CPU time for each message since the last call."""
         cost_s, self._cpu_s, self._messages = self._cpu_s / self._messages, 0.0, 0
         return cost_s
@@ -114,7 +127,7 @@ class MeasuredFleet:
             ).fetchone()[0]
         )
 
-    def _copy(self, written: int, agents: int) -> None:
+    def _copy_host_rows(self, written: int, agents: int) -> None:
         db = self._db
         for name in (
             "budgets",
@@ -128,23 +141,25 @@ class MeasuredFleet:
         for table in TABLES:
             db.execute(f"UPDATE {table}_content SET held = held * ? / ?", (agents, written))
 
-    def _time(self, name: str, expected: int, count: Callable[[HostReader], int]) -> None:
+    def _time_query(self, name: str, expected: int, count: Callable[[HostReader], int]) -> None:
         times = []
         for _ in range(3):
             began = time.process_time()
             with read_hosts(self._path) as hosts:
-                found = count(hosts)
+                row_count = count(hosts)
             times.append(time.process_time() - began)
         self._result.note(f"store: {name}", median(times), "s", "less")
-        if found != expected:
-            self._result.problems.append(f"{name}: {found} rows instead of {expected}")
+        if row_count != expected:
+            self._result.problems.append(f"{name}: {row_count} rows instead of {expected}")
 
 
-def _count_older(hosts: HostReader, name: str, bound: bytes) -> int:
+def _count_hosts_with_older_package(hosts: HostReader, name: str, bound: bytes) -> int:
     older = [
-        each.id for each in hosts.contents(PACKAGES, name=name) if rpm_key(str(each.cells["version"])) < bound
+        content.id
+        for content in hosts.contents(PACKAGES, name=name)
+        if rpm_key(str(content.cells["version"])) < bound
     ]
-    return len({each.agent for each in hosts.holders(PACKAGES, older)})
+    return len({holder.agent for holder in hosts.holders(PACKAGES, older)})
 
 
 def _count_rows(hosts: HostReader, as_of: int) -> int:

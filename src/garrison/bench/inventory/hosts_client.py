@@ -97,9 +97,9 @@ async def measure_managers(run: BenchmarkRun, scan: ModelScan) -> None:
     hosts = [ConnectedHost(SimilarHost(scan, number), key) for number, key in enumerate(keys)]
     try:
         before = run.cpu_until_now()
-        for each in hosts:
-            await each.connect(run.targets[0])
-            each.send(each.host.assessment())
+        for connected_host in hosts:
+            await connected_host.connect(run.targets[0])
+            connected_host.send(connected_host.host.assessment())
         rows = await _synchronize(hosts) + count * CHECKS
         note(
             "managers: CPU for a row of a first scan",
@@ -107,34 +107,43 @@ async def measure_managers(run: BenchmarkRun, scan: ModelScan) -> None:
             "µs",
             "less",
         )
-        for each in hosts:
-            await each.connect(run.targets[-1])
+        for connected_host in hosts:
+            await connected_host.connect(run.targets[-1])
         place = "at another node" if len(run.targets) > 1 else "after a new connection"
         note(f"managers: messages sent again {place}", await _synchronize(hosts), "", "less")
         for name, agents in (("without messages", 0), ("a quiet day", run.options.agents)):
-            note(f"managers: {name}", await _load(run, hosts, agents), "% of a core", "less")
+            note(
+                f"managers: {name}",
+                await _measure_idle_cpu_percent(run, hosts, agents),
+                "% of a core",
+                "less",
+            )
         if await _synchronize(hosts):
             run.result.problems.append("the managers have lost changes of the quiet day")
     except (EOFError, TimeoutError) as error:
         raise Refused("inventory: the manager does not answer integrity checks") from error
     finally:
-        for each in hosts:
-            each.close()
+        for connected_host in hosts:
+            connected_host.close()
 
 
 async def _synchronize(hosts: Sequence[ConnectedHost]) -> int:
-    return sum(await run_all(*(each.synchronize() for each in hosts), name="bench.host"))
+    return sum(await run_all(*(host.synchronize() for host in hosts), name="bench.host"))
 
 
-async def _load(run: BenchmarkRun, hosts: Sequence[ConnectedHost], agents: int) -> float:
+async def _measure_idle_cpu_percent(run: BenchmarkRun, hosts: Sequence[ConnectedHost], agents: int) -> float:
     """Return the percent of a core for the messages of `agents` quiet agents, which the few hosts send in turn."""
     per_s, sent = agents * DAILY_MESSAGES / 86400, 0
-    groups = ((each, group) for each in cycle(hosts) for group in each.host.quiet_hour())
+    groups = (
+        (connected_host, group)
+        for connected_host in cycle(hosts)
+        for group in connected_host.host.build_quiet_hour_messages()
+    )
     before, began = run.usage(), run.now()
     while (elapsed := run.now() - began) < run.options.seconds:
         while sent < elapsed * per_s:
-            each, group = next(groups)
-            each.send(group)
+            connected_host, group = next(groups)
+            connected_host.send(group)
             sent += len(group)
         await run.sleep(0.02)
-    return run.note_usage(before, run.usage(), elapsed) / elapsed * 100
+    return run.record_usage(before, run.usage(), elapsed) / elapsed * 100

@@ -100,7 +100,7 @@ class SimulatedAgent(asyncio.Protocol):
         """Return the encrypted frame of a message."""
         return self._sealer.frame(message)
 
-    def seal_ahead(self, events: list[bytes]) -> None:
+    def pre_encrypt_events(self, events: list[bytes]) -> None:
         """Encrypt the events that the agent sends in turn."""
         self.frames = [self._sealer.frame(event) for event in events]
 
@@ -122,11 +122,11 @@ class SimulatedAgent(asyncio.Protocol):
         if is_fresh:
             self._sealed_keepalive = ("", b"")
         if self._transport is not None:
-            self._transport.write(self._keepalive())
+            self._transport.write(self._get_keepalive_frame())
         if self.waits_since is None:
             self.waits_since = now
 
-    def _keepalive(self) -> bytes:
+    def _get_keepalive_frame(self) -> bytes:
         """Return the keepalive's frame, which changes only with the agent's files."""
         merged_sum, frame = self._sealed_keepalive
         if merged_sum != self.merged_sum:
@@ -185,38 +185,38 @@ class SimulatedAgent(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         if self._reader is None:
             if len(data) - HEADER_BYTES == int.from_bytes(data[:HEADER_BYTES], "little"):
-                self._envelope(data[HEADER_BYTES:])
+                self._handle_envelope(data[HEADER_BYTES:])
                 return
             self._reader = FrameReader()
         try:
             envelopes = self._reader.feed(data)
         except PeerError:
-            self._drop()
+            self._drop_connection()
             return
         for envelope in envelopes:
-            self._envelope(envelope)
+            self._handle_envelope(envelope)
         if self._reader is not None and not self._reader.buffered_bytes:
             self._reader = None
 
-    def _envelope(self, envelope: bytes) -> None:
+    def _handle_envelope(self, envelope: bytes) -> None:
         if envelope == agent_message.PONG:
             return
         try:
             message = agent_message.open_envelope(envelope, self._sealer.key).message
         except PeerError:
-            self._drop()
+            self._drop_connection()
             return
         if message == control.ACK:
-            self._acknowledged()
+            self._handle_ack()
         elif control.is_control(message):
             self._handle_control(control.decode_from_manager(message))
 
-    def _drop(self) -> None:
+    def _drop_connection(self) -> None:
         """Close the connection after a violation of the protocol."""
         if self._transport is not None:
             self._transport.abort()
 
-    def _acknowledged(self) -> None:
+    def _handle_ack(self) -> None:
         now = self._swarm.now()
         if self.phase is AgentPhase.HELLO:
             self.phase = AgentPhase.UP

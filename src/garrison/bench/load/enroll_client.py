@@ -67,7 +67,7 @@ class Enrollments:
     def __init__(self, orders: EnrollOptions) -> None:
         self._orders = orders
         self._waiting = deque(enumerate(orders.names))
-        self._context = tls_context()
+        self._context = create_tls_context()
         self.tally = EnrollTally()
 
     async def run(self) -> EnrollTally:
@@ -98,14 +98,14 @@ class Enrollments:
             self.tally.took.add(time.monotonic() - began)
             self.tally.entries.append(entry)
             if self._orders.check_at:
-                await self._until_usable(entry, place)
+                await self._wait_until_key_works(entry, place)
 
     def _count_failure(self, reason: str) -> None:
         text = printable(reason, 120)
         self.tally.reasons[text] = self.tally.reasons.get(text, 0) + 1
 
     async def _enroll(self, server: tuple[str, int], place: int, name: str) -> KeyEntry | EnrollmentError:
-        sock = await connected(server, self._orders.sources, place)
+        sock = await connect_from_source(server, self._orders.sources, place)
         reader, writer = await asyncio.open_connection(
             sock=sock, ssl=self._context, server_hostname="", ssl_handshake_timeout=TIMEOUT_S
         )
@@ -113,41 +113,41 @@ class Enrollments:
             request = EnrollRequest(name=name, version=VERSION, password=self._orders.password)
             writer.write(encode_request(request))
             reply = b""
-            while (found := _complete(reply)) is None:
+            while (outcome := _decode_reply_if_complete(reply)) is None:
                 part = await reader.read(MAX_REPLY_BYTES)
                 if not part or len(reply) > MAX_REPLY_BYTES:
                     raise PeerError("closed without a reply")
                 reply += part
-            return found
+            return outcome
         finally:
             writer.close()
 
-    async def _until_usable(self, entry: KeyEntry, place: int) -> None:
+    async def _wait_until_key_works(self, entry: KeyEntry, place: int) -> None:
         began, server = time.monotonic(), self._orders.check_at[place % len(self._orders.check_at)]
         sealer = Sealer(entry, int(time.time()) % 2**31)
         while time.monotonic() - began < KEY_TIMEOUT_S:
-            if await self._says_hello(server, sealer, place):
+            if await self._try_handshake(server, sealer, place):
                 name = f"{server[0]}:{server[1]}"
                 self.tally.usable.setdefault(name, Histogram()).add(time.monotonic() - began)
                 return
             await asyncio.sleep(TRY_KEY_EVERY_S)
         self._count_failure(f"the key was not accepted within {KEY_TIMEOUT_S:g} s")
 
-    async def _says_hello(self, server: tuple[str, int], sealer: Sealer, place: int) -> bool:
+    async def _try_handshake(self, server: tuple[str, int], sealer: Sealer, place: int) -> bool:
         try:
             async with asyncio.timeout(HELLO_TIMEOUT_S):
-                sock = await connected(server, self._orders.sources, place)
+                sock = await connect_from_source(server, self._orders.sources, place)
                 reader, writer = await asyncio.open_connection(sock=sock)
                 try:
                     writer.write(sealer.frame(control.encode_startup(VERSION)))
-                    return await _is_answered(reader, sealer)
+                    return await _wait_for_ack(reader, sealer)
                 finally:
                     writer.transport.abort()
         except (OSError, TimeoutError, PeerError):
             return False
 
 
-async def _is_answered(reader: asyncio.StreamReader, sealer: Sealer) -> bool:
+async def _wait_for_ack(reader: asyncio.StreamReader, sealer: Sealer) -> bool:
     frames = FrameReader()
     while data := await reader.read(4096):
         for envelope in frames.feed(data):
@@ -155,7 +155,7 @@ async def _is_answered(reader: asyncio.StreamReader, sealer: Sealer) -> bool:
     return False
 
 
-def _complete(reply: bytes) -> KeyEntry | EnrollmentError | None:
+def _decode_reply_if_complete(reply: bytes) -> KeyEntry | EnrollmentError | None:
     """Return the decoded reply when it is complete, else None."""
     if reply.startswith(b"OSSEC K:'") and reply.rstrip(b"\n").endswith(b"'"):
         return decode_reply(reply)
@@ -164,7 +164,7 @@ def _complete(reply: bytes) -> KeyEntry | EnrollmentError | None:
     return None
 
 
-async def connected(server: tuple[str, int], sources: tuple[str, ...], place: int) -> socket.socket:
+async def connect_from_source(server: tuple[str, int], sources: tuple[str, ...], place: int) -> socket.socket:
     """Return a connection to `server` from the source address of agent `place`."""
 
     def bind(sock: socket.socket) -> None:
@@ -174,7 +174,7 @@ async def connected(server: tuple[str, int], sources: tuple[str, ...], place: in
     return await connect_first(await resolve(*server), prepare=bind if sources else None)
 
 
-def tls_context() -> ssl.SSLContext:
+def create_tls_context() -> ssl.SSLContext:
     """Return a TLS context that accepts any certificate, as agents do by default."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
@@ -183,7 +183,7 @@ def tls_context() -> ssl.SSLContext:
     return context
 
 
-def summary(tally: EnrollTally, keep: Callable[[KeyEntry], None]) -> dict[str, object]:
+def summarize_enrollments(tally: EnrollTally, keep: Callable[[KeyEntry], None]) -> dict[str, object]:
     """Return the results for the parent process; pass each key to `keep`."""
     for entry in tally.entries:
         keep(entry)
@@ -191,5 +191,5 @@ def summary(tally: EnrollTally, keep: Callable[[KeyEntry], None]) -> dict[str, o
         "enrolled": len(tally.entries),
         "reasons": tally.reasons,
         "took": tally.took.to_json(),
-        "usable": {name: each.to_json() for name, each in tally.usable.items()},
+        "usable": {name: histogram.to_json() for name, histogram in tally.usable.items()},
     }

@@ -31,14 +31,14 @@ class MarkedLine:
     sent_at: float
 
 
-def mark_line(run: str, process: int, number: int, now: float, stamp: str) -> bytes:
+def build_marked_line(run: str, process: int, number: int, now: float, stamp: str) -> bytes:
     """Return a line that is recognized in an alert. `stamp` is the syslog time; `number` is below 16 million."""
     user = f"gbm-{run}-{process}-{number}-{int(now * 1e6)}"
     address = f"10.{number >> 16 & 255}.{number >> 8 & 255}.{number & 255}"
     return f"{stamp} b-{run} sshd[4242]: Invalid user {user} from {address} port {1024 + process}".encode()
 
 
-def mark_pattern(run: str) -> re.Pattern[bytes]:
+def compile_mark_pattern(run: str) -> re.Pattern[bytes]:
     """Return a pattern for the marks of one run."""
     return re.compile(_MARK % re.escape(run.encode()))
 
@@ -48,22 +48,22 @@ def read_mark(found: re.Match[bytes]) -> MarkedLine:
     return MarkedLine(int(found[1]), int(found[2]), int(found[3]) / 1e6)
 
 
-def usable_lines(text: bytes) -> list[bytes]:
+def select_usable_lines(text: bytes) -> list[bytes]:
     """Return the lines of a log file that can be sent: not empty, and short enough for a message."""
     return [line for line in text.split(b"\n") if line.strip() and len(line) <= MAX_LINE_BYTES]
 
 
-def events(lines: Sequence[bytes]) -> list[bytes]:
+def to_event_messages(lines: Sequence[bytes]) -> list[bytes]:
     """Return each line as an agent's event message."""
     return [b"1:" + LOCATION + b":" + line for line in lines]
 
 
-def built_in(count: int = 1000) -> list[bytes]:
+def generate_sample_lines(count: int = 1000) -> list[bytes]:
     """Return `count` lines of usual Linux hosts, always the same; about half alert at one line a second."""
-    return [_line(number).encode() for number in range(count)]
+    return [_generate_line(number).encode() for number in range(count)]
 
 
-def _line(number: int) -> str:
+def _generate_line(number: int) -> str:
     form = _FORMS[number % len(_FORMS)]
     second = number // 7 % 86400
     return form.format(

@@ -6,7 +6,7 @@ Receives the file's data as it grows; stores at most one incomplete line and the
 from __future__ import annotations
 
 from garrison.bench.histogram import Histogram
-from garrison.bench.load.lines import mark_pattern, read_mark
+from garrison.bench.load.lines import compile_mark_pattern, read_mark
 
 MAX_LINE_BYTES = 4 * 1024 * 1024
 """A longer line is not an alert and is dropped."""
@@ -16,7 +16,7 @@ class MarkReader:
     """Reads a file with one record per line."""
 
     def __init__(self, run: str) -> None:
-        self._pattern = mark_pattern(run)
+        self._pattern = compile_mark_pattern(run)
         self._rest = b""
         self._seen: set[tuple[int, int]] = set()
         self.records = 0
@@ -37,19 +37,19 @@ class MarkReader:
             return
         self.records += whole.count(b"\n") + 1
         place = 0
-        while found := self._pattern.search(whole, place):
-            mark = read_mark(found)
+        while match := self._pattern.search(whole, place):
+            mark = read_mark(match)
             if (mark.process, mark.number) in self._seen:
                 self.doubled += 1
             else:
                 self._seen.add((mark.process, mark.number))
                 self.latency.add(now - mark.sent_at)
-            end = whole.find(b"\n", found.end())
+            end = whole.find(b"\n", match.end())
             if end < 0:
                 break
             place = end
 
     def take_latency(self) -> Histogram:
         """Return the latencies since the last call."""
-        found, self.latency = self.latency, Histogram()
-        return found
+        histogram, self.latency = self.latency, Histogram()
+        return histogram

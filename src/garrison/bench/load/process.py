@@ -18,7 +18,7 @@ from typing import Any
 import uvloop
 
 from garrison.bench.load import lines
-from garrison.bench.load.enroll_client import Enrollments, EnrollOptions, summary
+from garrison.bench.load.enroll_client import Enrollments, EnrollOptions, summarize_enrollments
 from garrison.bench.load.swarm_client import SimulatedAgents, SwarmOptions
 from garrison.core.process import Channel, begin_child
 from garrison.wire.client_keys import KeyEntry, decode_key_file
@@ -34,16 +34,16 @@ class LoadProcess:
         """Carry out a command and return its answer."""
         match order["order"]:
             case "set_up":
-                self._swarm = set_up(order)
+                self._swarm = create_swarm(order)
                 return {"agents": len(self._swarm.agents)}
             case "connect":
-                self._the_swarm().begin(float(order["per_s"]))
+                self._require_swarm().begin(float(order["per_s"]))
                 return {}
             case "flow":
-                self._the_swarm().flow(float(order["events_per_s"]), float(order["marks_per_s"]))
+                self._require_swarm().flow(float(order["events_per_s"]), float(order["marks_per_s"]))
                 return {}
             case "read":
-                return self._the_swarm().snapshot().to_json()
+                return self._require_swarm().snapshot().to_json()
             case "enroll":
                 return await enroll(order)
             case "end":
@@ -53,22 +53,22 @@ class LoadProcess:
             case other:
                 raise AssertionError(f"unknown order {other}")
 
-    def _the_swarm(self) -> SimulatedAgents:
+    def _require_swarm(self) -> SimulatedAgents:
         assert self._swarm is not None, "set_up comes first"
         return self._swarm
 
 
-def set_up(order: dict[str, Any]) -> SimulatedAgents:
+def create_swarm(order: dict[str, Any]) -> SimulatedAgents:
     """Return the swarm with the agents' keys and encrypted events."""
     entries = decode_key_file(Path(order["keys"]).read_text("utf-8")).entries
     first, count = int(order["first"]), int(order["count"])
     text = Path(order["log"]).read_bytes() if order["log"] else b""
-    chosen = lines.usable_lines(text) if order["log"] else lines.built_in()
+    chosen = lines.select_usable_lines(text) if order["log"] else lines.generate_sample_lines()
     orders = SwarmOptions(
         run=order["run"],
         number=int(order["number"]),
         first=first,
-        servers=places(order["servers"]),
+        servers=parse_addresses(order["servers"]),
         sources=tuple(order["sources"]),
         spreads=bool(order["spreads"]),
         keepalive_s=float(order["keepalive_s"]),
@@ -77,8 +77,8 @@ def set_up(order: dict[str, Any]) -> SimulatedAgents:
         parallel=int(order["parallel"]),
         fresh=bool(order["fresh"]),
     )
-    swarm = SimulatedAgents(orders, list(entries[first : first + count]), lines.events(chosen))
-    swarm.seal_ahead()
+    swarm = SimulatedAgents(orders, list(entries[first : first + count]), lines.to_event_messages(chosen))
+    swarm.pre_encrypt_events()
     gc.collect()
     gc.freeze()
     return swarm
@@ -87,12 +87,12 @@ def set_up(order: dict[str, Any]) -> SimulatedAgents:
 async def enroll(order: dict[str, Any]) -> dict[str, Any]:
     """Enroll agents, and append their keys to the file in the command."""
     orders = EnrollOptions(
-        servers=places(order["servers"]),
+        servers=parse_addresses(order["servers"]),
         sources=tuple(order["sources"]),
         names=tuple(f"{order['prefix']}{number:06d}" for number in range(order["first"], order["last"])),
         parallel=int(order["parallel"]),
         password=order["password"],
-        check_at=places(order["check_at"]),
+        check_at=parse_addresses(order["check_at"]),
     )
     tally = await Enrollments(orders).run()
     descriptor = os.open(order["keys"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -101,10 +101,10 @@ async def enroll(order: dict[str, Any]) -> dict[str, Any]:
         def keep(entry: KeyEntry) -> None:
             file.write(f"{entry.line()}\n")
 
-        return summary(tally, keep)
+        return summarize_enrollments(tally, keep)
 
 
-def places(given: list[list[Any]]) -> tuple[tuple[str, int], ...]:
+def parse_addresses(given: list[list[Any]]) -> tuple[tuple[str, int], ...]:
     """Return addresses with their ports."""
     return tuple((str(address), int(port)) for address, port in given)
 

@@ -26,7 +26,7 @@ class Sealer:
     __slots__ = ("_counters", "_prefix", "key")
 
     def __init__(self, entry: KeyEntry, start: int) -> None:
-        self.key: ChannelKey = agent_message.derive(entry)
+        self.key: ChannelKey = agent_message.derive_channel_key(entry)
         self._prefix = entry.id
         self._counters = Counters(start, 0)
 
@@ -34,16 +34,16 @@ class Sealer:
         """Return the encrypted message with its TCP frame."""
         self._counters = self._counters.next()
         return encode_frame(
-            agent_message.seal(
+            agent_message.seal_envelope(
                 message, self.key, CipherMethod.AES, self._counters, RANDOM, prefix=self._prefix, level=LEVEL
             )
         )
 
 
-def share_of(events: Sequence[bytes], agent: int, agents: int, maximum: int) -> list[bytes]:
+def select_agent_events(events: Sequence[bytes], agent: int, agents: int, maximum: int) -> list[bytes]:
     """Return the events of one agent, so that all `agents` in turn send every event in order.
 
     All agents together store at most `maximum` events, or one each, because encrypted events take memory.
     """
-    each = max(1, min(maximum // agents, -(-len(events) // agents)))
-    return [events[(agent + place * agents) % len(events)] for place in range(each)]
+    events_per_agent = max(1, min(maximum // agents, -(-len(events) // agents)))
+    return [events[(agent + place * agents) % len(events)] for place in range(events_per_agent)]

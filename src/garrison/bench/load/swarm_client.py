@@ -17,10 +17,10 @@ from collections import deque
 from dataclasses import dataclass
 
 from garrison.bench.load.agent_client import AgentPhase, SimulatedAgent
-from garrison.bench.load.lines import LOCATION, mark_line
-from garrison.bench.load.sealing import share_of
+from garrison.bench.load.lines import LOCATION, build_marked_line
+from garrison.bench.load.sealing import select_agent_events
 from garrison.bench.load.tally import LoadTally
-from garrison.bench.plan import AGENTS_PER_SOURCE, paced
+from garrison.bench.plan import AGENTS_PER_SOURCE, count_due_events
 from garrison.core.connect import connect_first, resolve
 from garrison.core.tasks import TaskSet
 from garrison.wire.client_keys import KeyEntry
@@ -71,7 +71,7 @@ class SimulatedAgents:
         self._events = events
         counter = int(time.time()) % 2**31
         self.agents = [
-            SimulatedAgent(self, entry, place, self._first_server(place), counter)
+            SimulatedAgent(self, entry, place, self._pick_first_server(place), counter)
             for place, entry in enumerate(entries)
         ]
         self.tally = LoadTally()
@@ -92,19 +92,21 @@ class SimulatedAgents:
         self._flow_sent = self._marks_sent = 0
         self._is_ending = False
 
-    def _first_server(self, place: int) -> int:
+    def _pick_first_server(self, place: int) -> int:
         return (self._orders.first + place) % len(self._orders.servers) if self._orders.spreads else 0
 
     def now(self) -> float:
         """Return monotonic seconds, which are the same in all processes of this computer."""
         return time.monotonic()
 
-    def seal_ahead(self) -> None:
+    def pre_encrypt_events(self) -> None:
         """Encrypt the repeated events once; does nothing if every event is encrypted separately."""
         if self._orders.fresh or not self._events:
             return
         for agent in self.agents:
-            agent.seal_ahead(share_of(self._events, agent.place, len(self.agents), MAX_PREPARED_EVENTS))
+            agent.pre_encrypt_events(
+                select_agent_events(self._events, agent.place, len(self.agents), MAX_PREPARED_EVENTS)
+            )
 
     # -- life -----------------------------------------------------------------------------------------------------
 
@@ -151,25 +153,25 @@ class SimulatedAgents:
         self._tick_handle = loop.call_later(TICK_S, self._tick)
         now = self.now()
         passed, self._last_tick = min(1.0, now - self._last_tick), now
-        self._start_some(now)
-        self._retry(now)
+        self._start_due_agents(now)
+        self._queue_due_retries(now)
         self._close_expired_handshakes(now)
-        self._keep_alive(now, passed)
+        self._send_due_keepalives(now, passed)
         if self._flow_rate:
             self._send_events(now)
         if self._mark_rate:
             self._send_marks(now)
 
-    def _start_some(self, now: float) -> None:
+    def _start_due_agents(self, now: float) -> None:
         if self._started < len(self.agents):
             wanted = len(self.agents)
             if self._starting:
                 wanted = min(wanted, int((now - self._starts_at) * self._starting) + 1)
             self._ready.extend(self.agents[self._started : wanted])
             self._started = max(self._started, wanted)
-        self._wake()
+        self._wake_connect_tasks()
 
-    def _wake(self) -> None:
+    def _wake_connect_tasks(self) -> None:
         free = self._orders.parallel - self._handshakes
         while self._wakes and free > 0 and self._ready:
             waiting = self._wakes.popleft()
@@ -177,7 +179,7 @@ class SimulatedAgents:
                 waiting.set_result(None)
                 free -= 1
 
-    def _retry(self, now: float) -> None:
+    def _queue_due_retries(self, now: float) -> None:
         while self._later and self._later[0][0] <= now:
             self._ready.append(self.agents[heapq.heappop(self._later)[1]])
 
@@ -189,7 +191,7 @@ class SimulatedAgents:
                 agent.close()
                 self.failed(agent, refused=False)
 
-    def _keep_alive(self, now: float, passed: float) -> None:
+    def _send_due_keepalives(self, now: float, passed: float) -> None:
         if not self._orders.keepalive_s or not self.agents:
             return
         count = len(self.agents)
@@ -198,10 +200,10 @@ class SimulatedAgents:
         for place in range(first, int(self._keepalive_place)):
             agent = self.agents[place % count]
             if agent.phase is AgentPhase.UP and not agent.is_paused:
-                self._keepalive_of(agent, now)
+                self._send_keepalive(agent, now)
         self._keepalive_place %= count
 
-    def _keepalive_of(self, agent: SimulatedAgent, now: float) -> None:
+    def _send_keepalive(self, agent: SimulatedAgent, now: float) -> None:
         if agent.waits_since is not None:
             self.tally.late += 1
         agent.send_keepalive(now, is_fresh=self._orders.fresh)
@@ -209,7 +211,9 @@ class SimulatedAgents:
 
     def _send_events(self, now: float) -> None:
         rate, tally, agents = self._flow_rate, self.tally, self.agents
-        due = paced((now - self._flow_at) * rate, self._flow_sent, max(1, int(rate * MAX_BEHIND_S)))
+        due = count_due_events(
+            (now - self._flow_at) * rate, self._flow_sent, max(1, int(rate * MAX_BEHIND_S))
+        )
         ring, count, misses = self._next_sender, len(agents), 0
         while due > 0 and misses < count:
             agent = agents[ring]
@@ -218,7 +222,7 @@ class SimulatedAgents:
                 misses += 1
                 tally.slowed += agent.is_paused
                 continue
-            tally.event_bytes += agent.send_event() if agent.frames else self._send_fresh(agent)
+            tally.event_bytes += agent.send_event() if agent.frames else self._encrypt_and_send_event(agent)
             tally.events += 1
             self._flow_sent += 1
             due -= 1
@@ -226,14 +230,14 @@ class SimulatedAgents:
         self._next_sender = ring
         self._flow_sent = max(self._flow_sent, int((now - self._flow_at - MAX_BEHIND_S) * rate))
 
-    def _send_fresh(self, agent: SimulatedAgent) -> int:
+    def _encrypt_and_send_event(self, agent: SimulatedAgent) -> int:
         event = self._events[(agent.place + agent.next_frame * len(self.agents)) % len(self._events)]
         agent.next_frame += 1
         agent.send(event)
         return len(event)
 
     def _send_marks(self, now: float) -> None:
-        due = paced(
+        due = count_due_events(
             (now - self._flow_at) * self._mark_rate,
             self._marks_sent,
             max(1, int(self._mark_rate * MAX_BEHIND_S)),
@@ -243,7 +247,9 @@ class SimulatedAgents:
             agent = self.agents[self.tally.marks * 7919 % len(self.agents)]
             self._marks_sent += 1
             if agent.phase is AgentPhase.UP and not agent.is_paused:
-                line = mark_line(self._orders.run, self._orders.number, self.tally.marks, self.now(), stamp)
+                line = build_marked_line(
+                    self._orders.run, self._orders.number, self.tally.marks, self.now(), stamp
+                )
                 agent.send(b"1:" + LOCATION + b":" + line)
                 self.tally.marks += 1
                 self.tally.events += 1
@@ -293,8 +299,8 @@ class SimulatedAgents:
         self.tally.connects += 1
         self.tally.hello.add(now - agent.sent_at)
         if self._orders.keepalive_s:
-            self._keepalive_of(agent, now)
-        self._wake()
+            self._send_keepalive(agent, now)
+        self._wake_connect_tasks()
 
     def failed(self, agent: SimulatedAgent, *, refused: bool) -> None:
         self._handshakes -= 1
@@ -306,7 +312,7 @@ class SimulatedAgents:
         if agent.tries >= self._orders.tries:
             agent.tries = 0
             agent.server = (agent.server + 1) % len(self._orders.servers)
-        self._try_later(agent, self._orders.retry_s)
+        self._schedule_retry(agent, self._orders.retry_s)
 
     def lost(self, agent: SimulatedAgent, *, asked: bool) -> None:
         self.tally.up -= 1
@@ -316,11 +322,11 @@ class SimulatedAgents:
             self.tally.moved += 1
         else:
             self.tally.dropped += 1
-        self._try_later(
+        self._schedule_retry(
             agent, MIN_PAUSE_S if self.now() - agent.connected_at >= SHORT_LIFE_S else SHORT_LIFE_S
         )
 
-    def _try_later(self, agent: SimulatedAgent, after_s: float) -> None:
+    def _schedule_retry(self, agent: SimulatedAgent, after_s: float) -> None:
         if not self._is_ending:
             heapq.heappush(self._later, (self.now() + max(MIN_PAUSE_S, after_s), agent.place))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields
 
-from garrison.bench.histogram import Histogram, merged
+from garrison.bench.histogram import Histogram, merge_histograms
 
 
 @dataclass(slots=True, kw_only=True)
@@ -39,33 +39,33 @@ class LoadTally:
 
     def to_json(self) -> dict[str, object]:
         """Return the counts for the parent process."""
-        found: dict[str, object] = {}
-        for each in fields(self):
-            value = getattr(self, each.name)
-            found[each.name] = value.to_json() if isinstance(value, Histogram) else value
-        return found
+        encoded: dict[str, object] = {}
+        for tally_field in fields(self):
+            value = getattr(self, tally_field.name)
+            encoded[tally_field.name] = value.to_json() if isinstance(value, Histogram) else value
+        return encoded
 
     @classmethod
     def from_json(cls, data: Mapping[str, object]) -> LoadTally:
         """Return the counts of `to_json`. Only for data of our own processes."""
-        found = cls()
-        for each in fields(cls):
-            value = data[each.name]
+        tally = cls()
+        for tally_field in fields(cls):
+            value = data[tally_field.name]
             if isinstance(value, dict):
-                setattr(found, each.name, Histogram.from_json(value))
+                setattr(tally, tally_field.name, Histogram.from_json(value))
             else:
-                setattr(found, each.name, value)
-        return found
+                setattr(tally, tally_field.name, value)
+        return tally
 
 
-def total(parts: Iterable[LoadTally]) -> LoadTally:
+def sum_tallies(parts: Iterable[LoadTally]) -> LoadTally:
     """Return the sums over all processes."""
     parts = list(parts)
-    found = LoadTally()
-    for each in fields(LoadTally):
-        values = [getattr(part, each.name) for part in parts]
-        if isinstance(getattr(found, each.name), Histogram):
-            setattr(found, each.name, merged(values))
+    sums = LoadTally()
+    for tally_field in fields(LoadTally):
+        values = [getattr(part, tally_field.name) for part in parts]
+        if isinstance(getattr(sums, tally_field.name), Histogram):
+            setattr(sums, tally_field.name, merge_histograms(values))
         else:
-            setattr(found, each.name, sum(values))
-    return found
+            setattr(sums, tally_field.name, sum(values))
+    return sums

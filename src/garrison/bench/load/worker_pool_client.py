@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from garrison.bench.load.tally import LoadTally, total
+from garrison.bench.load.tally import LoadTally, sum_tallies
 from garrison.core.errors import GarrisonError
 from garrison.core.process import ChildProcess, spawn
 
@@ -41,10 +41,10 @@ class Worker:
             raise WorkerFailed(f"load process {self.pid} did not {name} within {within_s:g} s") from None
         except ChildProcessError as error:
             raise WorkerFailed(f"load process {self.pid} has ended: {error}") from error
-        found: dict[str, Any] = json.loads(answer)
-        if "error" in found:
-            raise WorkerFailed(f"load process {self.pid}: {found['error']}")
-        return found
+        response: dict[str, Any] = json.loads(answer)
+        if "error" in response:
+            raise WorkerFailed(f"load process {self.pid}: {response['error']}")
+        return response
 
     async def end(self) -> None:
         """Close the channel, which ends the process; kill it after a timeout."""
@@ -76,7 +76,7 @@ class WorkerPool:
 
     async def read(self) -> LoadTally:
         """Return the sum of the current counts."""
-        return total(map(LoadTally.from_json, await self.all("read")))
+        return sum_tallies(map(LoadTally.from_json, await self.all("read")))
 
     async def end(self) -> None:
         """Stop all processes."""

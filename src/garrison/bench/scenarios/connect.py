@@ -30,10 +30,10 @@ async def connect_all(run: BenchmarkRun, *, spreads: bool = False) -> LoadTally:
     result.note("agents connected", tally.up, "", "more")
     result.note("connect: all up after", seconds, "s", "less")
     result.note("connect: rate", tally.connects / seconds, "1/s", "more")
-    result.note_times("connect: hello to answer", tally.hello)
+    result.record_durations("connect: hello to answer", tally.hello)
     result.note("connect: attempts without answer", tally.failed, "", "less")
     result.note("connect: refused", tally.refused, "", "less")
-    cpu_s = run.note_usage(before, after, seconds)
+    cpu_s = run.record_usage(before, after, seconds)
     if after and tally.connects:
         result.note("connect: CPU of an agent", cpu_s / tally.connects, "s", "less")
         grown = memory_bytes(after) - memory_bytes(before)

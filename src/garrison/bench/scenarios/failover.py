@@ -25,7 +25,7 @@ async def play(run: BenchmarkRun) -> None:
     await run.sleep(options.keepalive_s)
     first = await run.worker_pool.read()
     before, at = run.usage(), run.now()
-    run.say(f"{await run.kill_one()} ...")
+    run.say(f"{await run.kill_chosen_node()} ...")
     lowest, reached = first.up, dict.fromkeys(SHARES, 0.0)
     gone = 0
     within_s = MIN_TIMEOUT_S + options.agents / MIN_RATE_PER_S
@@ -43,7 +43,7 @@ async def play(run: BenchmarkRun) -> None:
             break
         await run.sleep(0.05)
     last = await run.worker_pool.read()
-    run.note_usage(before, run.usage(), run.now() - at)
+    run.record_usage(before, run.usage(), run.now() - at)
     result.note("failover: agents that lost their node", gone, "")
     for share in SHARES:
         if reached[share]:

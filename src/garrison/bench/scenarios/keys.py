@@ -24,7 +24,7 @@ async def play(run: BenchmarkRun) -> None:
         if times is not None:
             tried += len(times)
             where = "where it was made" if number == 0 else f"at node {number + 1}"
-            result.note_times(f"keys: usable {where}", times)
+            result.record_durations(f"keys: usable {where}", times)
     if tried < done.count:
         result.problems.append(f"{done.count - tried} keys were never accepted by a node")
     for reason, times_seen in sorted(done.reasons.items(), key=lambda item: -item[1])[:5]:

@@ -20,13 +20,13 @@ async def play(run: BenchmarkRun) -> None:
         await run.start_workers(agents=1)
         await run.get_keys()
     for words in TOOLS:
-        await _time(run, home, words)
+        await _time_tool(run, home, words)
     if run.own is not None:
         run.say("the node is started again with all its agents ...")
         run.result.note("start with these agents: serves after", await run.restart_own(), "s", "less")
 
 
-async def _time(run: BenchmarkRun, home: Path, words: tuple[str, str]) -> None:
+async def _time_tool(run: BenchmarkRun, home: Path, words: tuple[str, str]) -> None:
     name = " ".join(words).removeprefix("bin/")
     if not (home / words[0]).exists():
         run.result.problems.append(f"{home / words[0]} is not there: {name} was not timed")

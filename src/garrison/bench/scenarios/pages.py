@@ -6,7 +6,13 @@ One user requests all pages in turn, several times, so that each page is measure
 from __future__ import annotations
 
 from garrison.bench.console_client import AskPage, log_in
-from garrison.bench.console_pages import TOPICS, PageAnswer, fault_of, paths, topic_in
+from garrison.bench.console_pages import (
+    TOPICS,
+    PageAnswer,
+    find_page_error,
+    find_topic_entry,
+    list_page_paths,
+)
 from garrison.bench.histogram import Histogram
 from garrison.bench.run import BenchmarkRun
 
@@ -32,7 +38,7 @@ class PageTimes:
         self.took.add(answer.seconds)
         self.cpu_s += cpu_s
         self.size_bytes = max(self.size_bytes, answer.size_bytes)
-        self.fault = self.fault or fault_of(answer) or ""
+        self.fault = self.fault or find_page_error(answer) or ""
 
     def row(self) -> dict[str, float | str]:
         """Return a row of the result."""
@@ -48,10 +54,10 @@ class PageTimes:
 async def play(run: BenchmarkRun) -> None:
     """Prepare our own nodes if there are any, log in, and measure every page."""
     if run.own is not None:
-        await _prepare(run)
+        await _prepare_nodes(run)
     ask = await log_in(run.targets[0], run.options.login)
-    topics = {name: found for name in TOPICS if (found := await _topic(ask, name)) is not None}
-    pages = [PageTimes(path) for path in paths(topics, run.options.agents)]
+    topics = {name: entry for name in TOPICS if (entry := await _fetch_topic_entry(ask, name)) is not None}
+    pages = [PageTimes(path) for path in list_page_paths(topics, run.options.agents)]
     run.say(f"{len(pages)} pages, {run.options.runs} times each ...")
     before, began = run.usage(), run.now()
     for _ in range(run.options.runs):
@@ -61,11 +67,11 @@ async def play(run: BenchmarkRun) -> None:
             answer = await ask(page.path)
             page.add(answer, run.cpu_until_now() - cpu_s)
         await run.sleep(max(0.0, at + MIN_ROUND_S - run.now()))
-    run.note_usage(before, run.usage(), run.now() - began)
-    _note(run, pages)
+    run.record_usage(before, run.usage(), run.now() - began)
+    _record_results(run, pages)
 
 
-async def _prepare(run: BenchmarkRun) -> None:
+async def _prepare_nodes(run: BenchmarkRun) -> None:
     """Register all agents, connect some of them, and write alerts to search."""
     run.write_past_alerts()
     await run.start_workers(agents=min(run.options.connected, run.options.agents))
@@ -75,11 +81,11 @@ async def _prepare(run: BenchmarkRun) -> None:
     run.result.note("agents connected", tally.up)
 
 
-async def _topic(ask: AskPage, name: str) -> str | None:
-    return topic_in(name, (await ask(TOPICS[name][0])).text)
+async def _fetch_topic_entry(ask: AskPage, name: str) -> str | None:
+    return find_topic_entry(name, (await ask(TOPICS[name][0])).text)
 
 
-def _note(run: BenchmarkRun, pages: list[PageTimes]) -> None:
+def _record_results(run: BenchmarkRun, pages: list[PageTimes]) -> None:
     result = run.result
     slowest = max(pages, key=lambda page: page.took.percentile(0.99))
     result.note("pages", len(pages))

@@ -20,12 +20,12 @@ async def play(run: BenchmarkRun) -> None:
     run.follower.begin()
     await run.flow(options.rate)
     before, at, first = run.usage(), run.now(), await run.worker_pool.read()
-    lowest = await _watch(run, first)
+    lowest = await _watch_connected_agents(run, first)
     seconds, after, last = run.now() - at, run.usage(), await run.worker_pool.read()
     await run.flow(0.0)
     await run.sleep(min(1.0, options.seconds))
     await run.follower.end()
-    cpu_s = run.note_usage(before, after, seconds)
+    cpu_s = run.record_usage(before, after, seconds)
     keepalives = last.keepalives - first.keepalives
     result.note("steady: seconds", seconds, "s")
     result.note("steady: keepalives", keepalives / seconds, "1/s")
@@ -33,10 +33,10 @@ async def play(run: BenchmarkRun) -> None:
     result.note("steady: late answers", last.late - first.late, "", "less")
     result.note("steady: connections dropped", last.dropped - first.dropped, "", "less")
     result.note("steady: fewest agents connected", lowest, "", "more")
-    result.note_times("steady: keepalive to answer", last.ack)
+    result.record_durations("steady: keepalive to answer", last.ack)
     if options.rate:
         result.note("steady: events", (last.events - first.events) / seconds, "1/s")
-        result.note_times("steady: line to alert", run.follower.reader.latency)
+        result.record_durations("steady: line to alert", run.follower.reader.latency)
     if after:
         result.note("steady: cores used", cpu_s / seconds, "", "less")
         if keepalives and not options.rate:
@@ -46,10 +46,10 @@ async def play(run: BenchmarkRun) -> None:
         result.note("memory: without agents", empty / 1e6, "MB", "less")
         result.note("memory: all in, per agent", memory / options.agents / 1000, "kB", "less")
     result.note("load: cores used by the benchmark", (last.cpu_s - first.cpu_s) / seconds, "")
-    _note_problems(run, first, last, lowest)
+    _record_problems(run, first, last, lowest)
 
 
-async def _watch(run: BenchmarkRun, first: LoadTally) -> int:
+async def _watch_connected_agents(run: BenchmarkRun, first: LoadTally) -> int:
     """Return the lowest number of connected agents during the measurement."""
     lowest, began = first.up, run.now()
     while (left := run.options.seconds - (run.now() - began)) > 0:
@@ -58,7 +58,7 @@ async def _watch(run: BenchmarkRun, first: LoadTally) -> int:
     return lowest
 
 
-def _note_problems(run: BenchmarkRun, first: LoadTally, last: LoadTally, lowest: int) -> None:
+def _record_problems(run: BenchmarkRun, first: LoadTally, last: LoadTally, lowest: int) -> None:
     problems = run.result.problems
     if dropped := last.dropped - first.dropped:
         problems.append(f"{dropped} connections were dropped by the manager")

@@ -113,17 +113,17 @@ async def play(run: BenchmarkRun) -> None:
         run.result.problems.append("no alert file to follow (--alerts): losses cannot be counted")
     steps = []
     for rate in rates:
-        step = await _step(run, rate)
+        step = await _measure_rate_step(run, rate)
         steps.append(step)
         run.result.steps.append(step.row())
-        run.say(_step_text(step))
+        run.say(_format_step(step))
         if not step.is_held and not run.options.rates:
             break
     await run.follower.end()
-    note(run, steps)
+    record_results(run, steps)
 
 
-def _step_text(step: RateStep) -> str:
+def _format_step(step: RateStep) -> str:
     return (
         f"  {step.wished:,.0f}/s requested: {step.sent:,.0f}/s sent, {step.row()['lost']} lost, "
         f"p99 {step.p99_s * 1000:,.0f} ms, "
@@ -131,7 +131,7 @@ def _step_text(step: RateStep) -> str:
     )
 
 
-async def _step(run: BenchmarkRun, rate: float) -> RateStep:
+async def _measure_rate_step(run: BenchmarkRun, rate: float) -> RateStep:
     reader = run.follower.reader
     reader.take_latency()
     first, usage, at = await run.worker_pool.read(), run.usage(), run.now()
@@ -140,10 +140,10 @@ async def _step(run: BenchmarkRun, rate: float) -> RateStep:
     await run.sleep(run.options.seconds)
     await run.flow(0.0)
     sending_s, last = run.now() - at, await run.worker_pool.read()
-    drained_s = await _drain(run, marks + last.marks - first.marks)
+    drained_s = await _wait_until_drained(run, marks + last.marks - first.marks)
     wall_s = run.now() - at if drained_s > MAX_DELAY_S else sending_s + drained_s
-    cpu_s = run.note_usage(usage, run.usage(), wall_s)
-    now_known = await _received(run, known, last.events - first.events)
+    cpu_s = run.record_usage(usage, run.usage(), wall_s)
+    now_known = await _wait_for_received_count(run, known, last.events - first.events)
     latency = reader.take_latency()
     return RateStep(
         wished=rate,
@@ -164,7 +164,7 @@ async def _step(run: BenchmarkRun, rate: float) -> RateStep:
     )
 
 
-async def _received(run: BenchmarkRun, before: int | None, sent: int) -> int | None:
+async def _wait_for_received_count(run: BenchmarkRun, before: int | None, sent: int) -> int | None:
     """Return the number of received events when it is complete or stops growing; None if a manager does not report it.
 
     Events of other agents can arrive after the last mark.
@@ -179,7 +179,7 @@ async def _received(run: BenchmarkRun, before: int | None, sent: int) -> int | N
     return seen
 
 
-async def _drain(run: BenchmarkRun, wanted: int) -> float:
+async def _wait_until_drained(run: BenchmarkRun, wanted: int) -> float:
     """Wait until all marks have arrived and no data is unsent, or until nothing changes; return the seconds."""
     reader, began = run.follower.reader, run.now()
     seen, seen_at = (-1, -1), began
@@ -195,7 +195,7 @@ async def _drain(run: BenchmarkRun, wanted: int) -> float:
     return run.now() - began
 
 
-def note(run: BenchmarkRun, steps: list[RateStep]) -> None:
+def record_results(run: BenchmarkRun, steps: list[RateStep]) -> None:
     """Note the results of all rates."""
     result = run.result
     held = [step for step in steps if step.is_held]

@@ -28,7 +28,7 @@ from pathlib import Path
 
 from garrison.core import version
 from garrison.core.errors import StoreError
-from garrison.filesync.manifest import MAX_FILE_BYTES, kind_of
+from garrison.filesync.manifest import MAX_FILE_BYTES, shared_file_kind
 
 LIST = "garrison-backup.json"
 FORMAT = 1
@@ -96,15 +96,15 @@ def read_archive(path: Path) -> Archive:
     """Read and check a backup; raises `StoreError` with the reason."""
     try:
         with tarfile.open(path, mode="r:gz") as tar:
-            found = _members(path, tar)
+            parts = _read_members(path, tar)
     except (OSError, tarfile.TarError, EOFError) as error:
         why = getattr(error, "strerror", None) or error
         raise StoreError(str(path), f"it cannot be read as a backup: {why}") from error
-    head = _head(path, found.pop(LIST, None))
+    head = _parse_manifest(path, parts.pop(LIST, None))
     listed = head["parts"]
-    if set(listed) != set(found):
+    if set(listed) != set(parts):
         raise StoreError(str(path), "its parts do not match its list: it is damaged, or was changed")
-    for name, data in found.items():
+    for name, data in parts.items():
         if hashlib.sha256(data).hexdigest() != listed[name].get("sha256"):
             raise StoreError(
                 str(path), f"{name} does not have the digest of the list: it is damaged, or was changed"
@@ -113,18 +113,18 @@ def read_archive(path: Path) -> Archive:
         cluster=str(head.get("cluster", "")),
         node=str(head.get("node", "")),
         made_at=str(head.get("made_at", "")),
-        parts=found,
+        parts=parts,
     )
 
 
-def _members(path: Path, tar: tarfile.TarFile) -> dict[str, bytes]:
-    found: dict[str, bytes] = {}
+def _read_members(path: Path, tar: tarfile.TarFile) -> dict[str, bytes]:
+    parts: dict[str, bytes] = {}
     size = 0
     for member in tar:
-        if len(found) >= MAX_PARTS:
+        if len(parts) >= MAX_PARTS:
             raise StoreError(str(path), f"it has more than {MAX_PARTS} parts")
-        limit = _max_bytes(member.name)
-        if limit is None or not member.isreg() or member.name in found:
+        limit = _get_max_part_bytes(member.name)
+        if limit is None or not member.isreg() or member.name in parts:
             raise StoreError(str(path), f"it contains an unexpected part: {member.name[:200]!r}")
         if member.size > limit:
             raise StoreError(str(path), f"{member.name[:200]!r} is larger than {limit} bytes")
@@ -133,18 +133,18 @@ def _members(path: Path, tar: tarfile.TarFile) -> dict[str, bytes]:
             raise StoreError(str(path), f"its parts have more than {MAX_ARCHIVE_BYTES >> 20} MiB together")
         file = tar.extractfile(member)
         assert file is not None
-        found[member.name] = file.read(limit + 1)
-    return found
+        parts[member.name] = file.read(limit + 1)
+    return parts
 
 
-def _max_bytes(name: str) -> int | None:
+def _get_max_part_bytes(name: str) -> int | None:
     """Return the maximum size of a part; None for a name that no backup contains."""
     if name in (KEYS, GROUPS, HISTORY, USERS, LIST):
         return MAX_KEYS_BYTES
-    return MAX_FILE_BYTES if name in NOT_RESTORED or kind_of(name) is not None else None
+    return MAX_FILE_BYTES if name in NOT_RESTORED or shared_file_kind(name) is not None else None
 
 
-def _head(path: Path, text: bytes | None) -> Mapping[str, Mapping[str, Mapping[str, object]]]:
+def _parse_manifest(path: Path, text: bytes | None) -> Mapping[str, Mapping[str, Mapping[str, object]]]:
     try:
         head = json.loads(text or b"")
     except (ValueError, RecursionError) as error:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from posixpath import normpath
 
 from garrison.config.xml import XmlElement, encode_element
-from garrison.filesync.manifest import kind_of
+from garrison.filesync.manifest import shared_file_kind
 
 STOCK_FOLDERS = {
     "ruleset/decoders": "etc/decoders",
@@ -35,80 +35,84 @@ class FormerConfig:
 
     def agent_option(self, name: str, default: str) -> str:
         """Return an option of the `<remote>` block for agents, such as `port`."""
-        return _last([each for each in self._named("remote") if not _is_syslog(each)], name, default)
+        return _get_last_value(
+            [remote for remote in self._find_sections("remote") if not _is_syslog(remote)], name, default
+        )
 
     def enroll_port(self) -> str:
         """Return the port for enrollment."""
-        return _last(self._named("auth"), "port", "1515")
+        return _get_last_value(self._find_sections("auth"), "port", "1515")
 
     def syslog_listeners(self) -> list[XmlElement]:
         """Return the `<remote>` blocks for syslog senders."""
-        return [each for each in self._named("remote") if _is_syslog(each)]
+        return [remote for remote in self._find_sections("remote") if _is_syslog(remote)]
 
     def event_ports(self) -> set[str]:
         """Return the ports for agents and syslog senders, such as `1514/tcp`."""
-        found = set()
-        for remote in self._named("remote"):
+        ports = set()
+        for remote in self._find_sections("remote"):
             port, protocols = ("514", "udp") if _is_syslog(remote) else ("1514", "tcp")
-            for protocol in _last([remote], "protocol", protocols).lower().split(","):
-                found.add(f"{_last([remote], 'port', port)}/{protocol.strip()}")
-        return found
+            for protocol in _get_last_value([remote], "protocol", protocols).lower().split(","):
+                ports.add(f"{_get_last_value([remote], 'port', port)}/{protocol.strip()}")
+        return ports
 
     def excluded(self) -> set[str]:
         """Return the names and paths of excluded rule and decoder files."""
-        return {each.text for each in self._options("ruleset") if each.name.endswith("_exclude")}
+        return {option.text for option in self._find_options("ruleset") if option.name.endswith("_exclude")}
 
-    def foreign_paths(self) -> list[str]:
+    def unshared_ruleset_paths(self) -> list[str]:
         """Return the paths in `<ruleset>` that lie outside the shared folders. Their files are not imported."""
-        return [each.text for each in self._options("ruleset") if _moved(each) is None]
+        return [
+            option.text for option in self._find_options("ruleset") if _rewrite_ruleset_path(option) is None
+        ]
 
-    def other_options(self, *, has_ports: bool) -> dict[str, list[str]]:
+    def options_not_imported(self, *, has_ports: bool) -> dict[str, list[str]]:
         """Return the names of the options that are not imported, by section. `has_ports` is True for a new home."""
         taken: dict[str, tuple[str, ...]] = {"global": (*GLOBAL_OPTIONS, *ARCHIVE_OPTIONS)}
         if has_ports:
             taken |= {"remote": ("connection", "port", "protocol"), "auth": ("port",)}
-        found: dict[str, set[str]] = {}
+        names_by_section: dict[str, set[str]] = {}
         for section in self.sections:
             if section.name not in (*IMPORTED_SECTIONS, "ruleset") and not (
                 has_ports and _is_syslog(section)
             ):
                 title = f"{section.name} {section.attributes.get('name', '')}".strip()
-                names = {each.name for each in section.children}.difference(taken.get(section.name, ()))
-                found.setdefault(title, set()).update(names)
-        return {title: sorted(names) for title, names in found.items() if names}
+                names = {option.name for option in section.children}.difference(taken.get(section.name, ()))
+                names_by_section.setdefault(title, set()).update(names)
+        return {title: sorted(names) for title, names in names_by_section.items() if names}
 
     def common_sections(self, *, has_stock_rules: bool) -> list[XmlElement]:
         """Return the sections about alerts, archives, rules and responses. They hold for all nodes."""
         general = [
-            each
-            for each in self._options("global")
-            if each.name in GLOBAL_OPTIONS or (each.name in ARCHIVE_OPTIONS and each.text == "yes")
+            option
+            for option in self._find_options("global")
+            if option.name in GLOBAL_OPTIONS or (option.name in ARCHIVE_OPTIONS and option.text == "yes")
         ]
-        moved = filter(None, map(_moved, self._options("ruleset")))
-        ruleset = [each for each in moved if each.text not in STOCK_FOLDERS.values()]
+        moved = filter(None, map(_rewrite_ruleset_path, self._find_options("ruleset")))
+        ruleset = [option for option in moved if option.text not in STOCK_FOLDERS.values()]
         if has_stock_rules:
             ruleset.append(XmlElement("rule_exclude", 0, text=OWN_ROOTS))
         return [
-            *(each for each in self.sections if each.name in IMPORTED_SECTIONS),
+            *(section for section in self.sections if section.name in IMPORTED_SECTIONS),
             XmlElement("global", 0, children=general),
             XmlElement("ruleset", 0, children=ruleset),
         ]
 
-    def _named(self, name: str) -> list[XmlElement]:
-        return [each for each in self.sections if each.name == name]
+    def _find_sections(self, name: str) -> list[XmlElement]:
+        return [section for section in self.sections if section.name == name]
 
-    def _options(self, name: str) -> list[XmlElement]:
-        return [option for section in self._named(name) for option in section.children]
+    def _find_options(self, name: str) -> list[XmlElement]:
+        return [option for section in self._find_sections(name) for option in section.children]
 
 
-def sections_text(sections: Iterable[XmlElement]) -> str:
+def format_sections(sections: Iterable[XmlElement]) -> str:
     """Return the sections as XML text, without the empty ones."""
     return "\n\n".join(encode_element(section, indent="  ") for section in sections if section.children)
 
 
-def with_sections(text: str, former: FormerConfig, *, has_stock_rules: bool) -> str:
+def append_imported_sections(text: str, former: FormerConfig, *, has_stock_rules: bool) -> str:
     """Return the `ossec.conf` of a new node, followed by the imported sections."""
-    imported = sections_text(
+    imported = format_sections(
         [*former.common_sections(has_stock_rules=has_stock_rules), *former.syslog_listeners()]
     )
     if not imported:
@@ -116,15 +120,15 @@ def with_sections(text: str, former: FormerConfig, *, has_stock_rules: bool) -> 
     return f"{text}\n<!-- Imported from the former manager -->\n<ossec_config>\n\n{imported}\n\n</ossec_config>\n"
 
 
-def _last(sections: Iterable[XmlElement], name: str, default: str) -> str:
-    return [default, *(each.text for section in sections for each in section.named(name))][-1]
+def _get_last_value(sections: Iterable[XmlElement], name: str, default: str) -> str:
+    return [default, *(option.text for section in sections for option in section.named(name))][-1]
 
 
 def _is_syslog(remote: XmlElement) -> bool:
-    return _last([remote], "connection", "secure") == "syslog"
+    return _get_last_value([remote], "connection", "secure") == "syslog"
 
 
-def _moved(option: XmlElement) -> XmlElement | None:
+def _rewrite_ruleset_path(option: XmlElement) -> XmlElement | None:
     """Return an option of `<ruleset>` with the path of the imported files; None when they are not imported."""
     if option.name not in PATH_OPTIONS:
         return option
@@ -134,4 +138,4 @@ def _moved(option: XmlElement) -> XmlElement | None:
     for folder, place in STOCK_FOLDERS.items():
         if f"{path}/".startswith(f"{folder}/"):
             path = place + path.removeprefix(folder)
-    return replace(option, text=path) if kind_of(f"{path}/file") else None
+    return replace(option, text=path) if shared_file_kind(f"{path}/file") else None

@@ -39,9 +39,9 @@ def restore_hosts(root: Path, backup: Path, refusal: str, *, is_tried: bool) -> 
         target.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
         copy_store(path, copy := target.with_suffix(".new"))
         if os.geteuid() == 0:  # the node may run as another user
-            for each in (target.parent, copy):
+            for owned_path in (target.parent, copy):
                 owner = target.parents[1].stat()
-                os.chown(each, owner.st_uid, owner.st_gid, follow_symlinks=False)
+                os.chown(owned_path, owner.st_uid, owner.st_gid, follow_symlinks=False)
         copy.replace(target)
     except OSError as error:
         raise StoreError(str(target), error.strerror or str(error)) from error

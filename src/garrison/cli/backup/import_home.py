@@ -7,11 +7,11 @@ from pathlib import Path
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.ruleset_reader import load_ruleset
-from garrison.cli.backup.former_config import FormerConfig, sections_text
+from garrison.cli.backup.former_config import FormerConfig, format_sections
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
-from garrison.cli.backup.leftovers import leftovers
+from garrison.cli.backup.leftovers import find_files_not_imported
 from garrison.cli.backup.restore import print_report
-from garrison.cli.backup.take_over import take_over
+from garrison.cli.backup.take_over import import_files_and_agents
 from garrison.cli.terminal.output import print_error
 from garrison.cluster.control.client import NotRunning, add_home_option, find_home
 from garrison.config.home import Home
@@ -46,14 +46,14 @@ def run(options: argparse.Namespace) -> int:
     try:
         former = read_former_manager(source, with_ruleset=not options.without_ruleset)
         print_closed_ports(Home(home), former.config)
-        done = take_over(home, former.takeover, former.files, is_tried=options.dry_run)
+        done = import_files_and_agents(home, former.takeover, former.files, is_tried=options.dry_run)
     except (StoreError, NotRunning, Refused, ConfigError, OSError) as error:
         print_error(error)
         return 1
     done.left += former.left
     status = print_report(done, is_tried=options.dry_run)
     print_not_imported(source, former, options.without_ruleset, has_ports=False)
-    if sections := sections_text(former.config.common_sections(has_stock_rules=former.has_stock_rules)):
+    if sections := format_sections(former.config.common_sections(has_stock_rules=former.has_stock_rules)):
         print(
             "The rules also need these sections of its ossec.conf. Write them to a file and push it to all nodes with "
             f"garrison cluster config push FILE:\n\n{sections}\n"
@@ -65,9 +65,9 @@ def print_not_imported(
     source: Path, former: FormerManager, is_without_ruleset: bool, *, has_ports: bool = True
 ) -> None:
     """Print the data that was not imported, and the alerts that will be missing because of it."""
-    for why, paths in leftovers(source, former.taken).items():
+    for why, paths in find_files_not_imported(source, former.taken).items():
         print(f"not imported: {printable(', '.join(paths), None)}: {why}")
-    for section, names in former.config.other_options(has_ports=has_ports).items():
+    for section, names in former.config.options_not_imported(has_ports=has_ports).items():
         print(f"not imported: <{section}> of etc/ossec.conf: {', '.join(names)}")
     if not former.has_stock_rules:
         why = "--without-ruleset" if is_without_ruleset else f"{source}/ruleset has none"
@@ -81,7 +81,7 @@ def print_not_imported(
 def print_closed_ports(home: Home, former: FormerConfig) -> None:
     """Print the ports of the former manager on which the node does not listen. Raises `ConfigError`."""
     remotes = load_manager(home).config.remotes
-    listening = {f"{each.port}/{protocol}" for each in remotes for protocol in each.protocols}
+    listening = {f"{remote.port}/{protocol}" for remote in remotes for protocol in remote.protocols}
     for port in sorted(former.event_ports() - listening):
         print(
             f"MISSING EVENTS: the former manager listened on {port}: add this port to <remote> in {home.conf}"

@@ -6,7 +6,7 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cli.backup.take_over import TakeoverReport, take_agents
+from garrison.cli.backup.take_over import TakeoverReport, import_agents
 from garrison.cluster.control.client import NotRunning, add_home_option, find_home
 from garrison.core.errors import Refused, StoreError
 from garrison.registry.takeover_store import Takeover, keys_text
@@ -26,7 +26,7 @@ def run(arguments: argparse.Namespace) -> int:
     path, done = Path(arguments.file), TakeoverReport()
     try:
         takeover = Takeover(keys=keys_text(path.read_bytes()), groups={})
-        take_agents(find_home(arguments.home), takeover, done, is_tried=arguments.dry_run)
+        import_agents(find_home(arguments.home), takeover, done, is_tried=arguments.dry_run)
     except OSError as error:
         print(f"ERROR: {path}: {error.strerror}", file=sys.stderr)
         return 1

@@ -35,7 +35,7 @@ REASONS = {
 UNKNOWN = "unknown to Garrison: keep it if it is yours"
 
 
-def leftovers(source: Path, taken: Collection[str]) -> dict[str, list[str]]:
+def find_files_not_imported(source: Path, taken: Collection[str]) -> dict[str, list[str]]:
     """Return the paths beside `taken` by their reason. A folder stands for all its files."""
     mixed = {str(folder) for path in (*taken, *REASONS) for folder in PurePath(path).parents}
 
@@ -55,7 +55,7 @@ def leftovers(source: Path, taken: Collection[str]) -> dict[str, list[str]]:
             elif path in REASONS or any(place.iterdir()):
                 yield path, reason
 
-    found: dict[str, list[str]] = {}
+    paths_by_reason: dict[str, list[str]] = {}
     for path, reason in walk(PurePath(), UNKNOWN):
-        found.setdefault(reason, []).append(path)
-    return found
+        paths_by_reason.setdefault(reason, []).append(path)
+    return paths_by_reason

@@ -21,18 +21,18 @@ from garrison.cli.backup.archive_store import (
 from garrison.cli.backup.hosts_store import restore_hosts
 from garrison.cli.backup.take_over import (
     TakeoverReport,
+    import_agents,
+    import_files,
     is_running,
     require_master,
-    take_agents,
-    take_files,
 )
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, call_control_socket, find_home
 from garrison.cluster.recovery import stores
 from garrison.cluster.rpc.recovery import ImportUsers
 from garrison.config.home import Home
 from garrison.core.errors import Refused, StoreError
 from garrison.core.files import write_atomic
-from garrison.filesync.manifest import kind_of
+from garrison.filesync.manifest import shared_file_kind
 from garrison.hosts.schema import store_path
 from garrison.registry.takeover_store import Takeover, decode_groups, keys_text
 
@@ -83,12 +83,12 @@ class _Restore:
 
 
 def _restore_files(restore: _Restore) -> None:
-    files = {path: data for path, data in restore.archive.parts.items() if kind_of(path) is not None}
-    take_files(restore.root, restore.takeover, files, restore.report, is_tried=restore.options.dry_run)
+    files = {path: data for path, data in restore.archive.parts.items() if shared_file_kind(path) is not None}
+    import_files(restore.root, restore.takeover, files, restore.report, is_tried=restore.options.dry_run)
 
 
 def _restore_agents(restore: _Restore) -> None:
-    take_agents(restore.root, restore.takeover, restore.report, is_tried=restore.options.dry_run)
+    import_agents(restore.root, restore.takeover, restore.report, is_tried=restore.options.dry_run)
 
 
 def _restore_users(restore: _Restore) -> None:
@@ -109,7 +109,9 @@ def _restore_users(restore: _Restore) -> None:
     else:
         write_atomic(home.restored_users, restore.archive.parts[USERS], 0o600)
         try:
-            imported = ask(restore.root, ImportUsers(is_tried, restore.options.replace_users), timeout_s=60.0)
+            imported = call_control_socket(
+                restore.root, ImportUsers(is_tried, restore.options.replace_users), timeout_s=60.0
+            )
         finally:
             home.restored_users.unlink(missing_ok=True)
         if imported.users:
@@ -134,7 +136,7 @@ def _restore_hosts(restore: _Restore) -> None:
         report.notes.append(line)
 
 
-def _name_pushed(restore: _Restore) -> None:
+def _report_skipped_pushed_config(restore: _Restore) -> None:
     """The operator pushes it, because it may hold addresses and secrets of the former hosts."""
     if PUSHED in restore.archive.parts:
         restore.report.notes.append(
@@ -143,12 +145,12 @@ def _name_pushed(restore: _Restore) -> None:
         )
 
 
-def _name_settings(restore: _Restore) -> None:
+def _report_skipped_settings(restore: _Restore) -> None:
     if names := [name for name in NOT_RESTORED if name != PUSHED and name in restore.archive.parts]:
         restore.report.notes.append(f"This node keeps its own settings; the backup has {', '.join(names)}")
 
 
-def _name_journal(restore: _Restore) -> None:
+def _report_skipped_journal(restore: _Restore) -> None:
     if HISTORY in restore.archive.parts:
         restore.report.notes.append(f"The journal of changes is not restored; the backup has it as {HISTORY}")
 
@@ -157,10 +159,10 @@ RESTORERS: dict[stores.DataStore, Callable[[_Restore], None]] = {
     stores.FILES: _restore_files,
     stores.AGENTS: _restore_agents,
     stores.USERS: _restore_users,
-    stores.PUSHED: _name_pushed,
+    stores.PUSHED: _report_skipped_pushed_config,
     stores.HOSTS: _restore_hosts,
-    stores.SETTINGS: _name_settings,
-    stores.JOURNAL: _name_journal,
+    stores.SETTINGS: _report_skipped_settings,
+    stores.JOURNAL: _report_skipped_journal,
 }
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from garrison.cli.backup.archive_store import GROUPS, HISTORY, KEYS, PUSHED, USERS, write_archive
 from garrison.cli.backup.hosts_store import save_hosts
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, call_control_socket, find_home
 from garrison.cluster.recovery import stores
 from garrison.cluster.rpc.configuration import ListConfigVersions
 from garrison.cluster.rpc.failover import ListTerms
@@ -21,7 +21,7 @@ from garrison.cluster.rpc.status import ListChanges
 from garrison.config.home import Home
 from garrison.core.errors import Refused, StoreError
 from garrison.core.log import printable
-from garrison.core.rpc import Request, plain
+from garrison.core.rpc import Request, to_json_values
 from garrison.filesync.local_store import LocalStore
 
 _HISTORY: dict[str, Request[Any]] = {
@@ -49,7 +49,7 @@ def run(options: argparse.Namespace) -> int:
         print(f"ERROR: {path} exists already: give --force to overwrite it", file=sys.stderr)
         return 1
     try:
-        registry = ask(root, ExportRegistry(), timeout_s=120.0)
+        registry = call_control_socket(root, ExportRegistry(), timeout_s=120.0)
         backup = _Backup(Home(root), path, registry)
         for store in stores.STORES:
             if store.is_saved:
@@ -61,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
     print(f"{path}: {', '.join(backup.contents)} of cluster '{registry.cluster}'")
     if backup.hosts:
         print(f"{backup.hosts}: the states of all hosts, with their history")
-    for store in stores.not_saved():
+    for store in stores.list_stores_without_backup():
         print(f"Not in the backup: {store.name} ({store.remedy})")
     return 0
 
@@ -95,7 +95,7 @@ def _save_files(backup: _Backup) -> None:
 
 def _save_users(backup: _Backup) -> None:
     try:
-        document = ask(backup.home.root, ExportUsers()).document
+        document = call_control_socket(backup.home.root, ExportUsers()).document
     except Refused as error:
         print(f"WARNING: the backup has no users and roles: {error}", file=sys.stderr)
         return
@@ -104,7 +104,7 @@ def _save_users(backup: _Backup) -> None:
         backup.contents.append(f"{len(json.loads(document)['users'])} users with their roles")
 
 
-def _save_pushed(backup: _Backup) -> None:
+def _save_pushed_config(backup: _Backup) -> None:
     if backup.home.pushed_conf.is_file():
         backup.parts[PUSHED] = backup.home.pushed_conf.read_bytes()
 
@@ -122,18 +122,20 @@ def _save_settings(backup: _Backup) -> None:
 def _save_journal(backup: _Backup) -> None:
     """An error is only a warning, because agents and files matter more."""
     try:
-        history = {name: ask(backup.home.root, question) for name, question in _HISTORY.items()}
+        history = {
+            name: call_control_socket(backup.home.root, question) for name, question in _HISTORY.items()
+        }
     except (Refused, NotRunning) as error:
         print(f"WARNING: the backup has no history: {error}", file=sys.stderr)
     else:
-        backup.parts[HISTORY] = json.dumps(plain(history), indent=1).encode()
+        backup.parts[HISTORY] = json.dumps(to_json_values(history), indent=1).encode()
 
 
 SAVERS: dict[stores.DataStore, Callable[[_Backup], None]] = {
     stores.AGENTS: _save_agents,
     stores.FILES: _save_files,
     stores.USERS: _save_users,
-    stores.PUSHED: _save_pushed,
+    stores.PUSHED: _save_pushed_config,
     stores.HOSTS: _save_hosts,
     stores.SETTINGS: _save_settings,
     stores.JOURNAL: _save_journal,

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from garrison.cluster.control.client import NotRunning, ask
+from garrison.cluster.control.client import NotRunning, call_control_socket
 from garrison.cluster.rpc.groups import ListGroups
 from garrison.cluster.rpc.nodes import ShowRole
 from garrison.cluster.rpc.recovery import ImportAgents
@@ -21,7 +21,7 @@ from garrison.core.errors import Diagnostic, Refused, StoreError
 from garrison.core.files import write_atomic
 from garrison.enrollment.password_store import is_made_password
 from garrison.filesync.group_store import AR_CONF
-from garrison.filesync.manifest import is_feed_part, kind_of
+from garrison.filesync.manifest import is_feed_part, shared_file_kind
 from garrison.filesync.merge import AGENT_CONF_TEMPLATE, is_group_name
 from garrison.registry.importing import plan_import
 from garrison.registry.takeover_store import Takeover, drop_takeover, stage_takeover
@@ -53,32 +53,32 @@ class TakeoverReport:
     """Further lines for the operator, which name no failure."""
 
 
-def take_over(
+def import_files_and_agents(
     root: Path, takeover: Takeover, files: Mapping[str, bytes], *, is_tried: bool = False
 ) -> TakeoverReport:
     """Import the files, then the agents with their groups. Only on the master's host. `is_tried` changes nothing."""
     done = TakeoverReport()
     require_master(root)
-    take_files(root, takeover, files, done, is_tried=is_tried)
-    take_agents(root, takeover, done, is_tried=is_tried)
+    import_files(root, takeover, files, done, is_tried=is_tried)
+    import_agents(root, takeover, done, is_tried=is_tried)
     return done
 
 
 def require_master(root: Path) -> None:
     """Raise `Refused` unless the node of `root` is the master, or a candidate that never ran."""
     if is_running(root):
-        role = ask(root, ShowRole())
+        role = call_control_socket(root, ShowRole())
         if role.type != "master":
             raise Refused(f"Run this on the master's host: {role.master_address}", 3013)
 
 
-def take_files(
+def import_files(
     root: Path, takeover: Takeover, files: Mapping[str, bytes], done: TakeoverReport, *, is_tried: bool
 ) -> None:
     """Write the missing shared files, and the folders of the agents' groups."""
-    place_files(root, files, done, is_tried=is_tried)
+    write_missing_files(root, files, done, is_tried=is_tried)
     if not is_tried:
-        _make_groups(root, takeover)
+        _create_group_folders(root, takeover)
 
 
 def is_running(root: Path) -> bool:
@@ -87,7 +87,7 @@ def is_running(root: Path) -> bool:
     Raises `NotRunning` for a stopped node with a registry, because only a running node knows the master.
     """
     try:
-        ask(root, ShowRole())
+        call_control_socket(root, ShowRole())
     except NotRunning:
         home = Home(root)
         if not home.conf.is_file() or home.registry_view.exists():
@@ -101,7 +101,9 @@ def is_running(root: Path) -> bool:
     return True
 
 
-def place_files(root: Path, files: Mapping[str, bytes], done: TakeoverReport, *, is_tried: bool) -> None:
+def write_missing_files(
+    root: Path, files: Mapping[str, bytes], done: TakeoverReport, *, is_tried: bool
+) -> None:
     """Write the missing shared files; existing files with other content are kept and reported.
 
     A present vulnerability feed stays and is no conflict, because a node may fetch one as soon as it starts. The
@@ -109,7 +111,7 @@ def place_files(root: Path, files: Mapping[str, bytes], done: TakeoverReport, *,
     """
     has_feed = (root / FEED).exists()
     for path, content in sorted(files.items()):
-        assert kind_of(path) is not None
+        assert shared_file_kind(path) is not None
         if path == AR_CONF or (has_feed and (path == FEED or is_feed_part(path))):
             continue
         target = root / path
@@ -139,21 +141,21 @@ def _is_made_by_init(root: Path, path: str) -> bool:
     return path == "etc/shared/default/agent.conf" and content == AGENT_CONF_TEMPLATE
 
 
-def _groups_of(takeover: Takeover) -> set[str]:
+def _collect_group_names(takeover: Takeover) -> set[str]:
     return {group for groups in takeover.groups.values() for group in groups if is_group_name(group)}
 
 
-def _make_groups(root: Path, takeover: Takeover) -> None:
+def _create_group_folders(root: Path, takeover: Takeover) -> None:
     """Create the groups' folders, also for groups without files; the master fills them."""
-    for group in _groups_of(takeover):
+    for group in _collect_group_names(takeover):
         (root / "etc/shared" / group).mkdir(mode=0o770, parents=True, exist_ok=True)
 
 
 def _wait_for_groups(root: Path, takeover: Takeover) -> None:
     """Wait until the node has seen the new group folders."""
-    wanted = _groups_of(takeover)
+    wanted = _collect_group_names(takeover)
     deadline = time.monotonic() + GROUPS_TIMEOUT_S
-    while wanted - {row.name for row in ask(root, ListGroups())}:
+    while wanted - {row.name for row in call_control_socket(root, ListGroups())}:
         if time.monotonic() > deadline:
             raise StoreError(
                 str(root / "etc/shared"), "the node does not see the groups' folders; see its log"
@@ -161,13 +163,13 @@ def _wait_for_groups(root: Path, takeover: Takeover) -> None:
         time.sleep(0.2)
 
 
-def take_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_tried: bool = False) -> None:
+def import_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_tried: bool = False) -> None:
     """Register the agents now, or at the first start of a node that never ran."""
     home = Home(root)
     if not is_running(root):
         plan = plan_import(takeover.keys, {}, time.time(), groups=takeover.groups)
         done.agents, done.is_later = len(plan.live), True
-        done.left += _summary_lines(plan.faults, len(plan.faults))
+        done.left += _format_key_diagnostics(plan.faults, len(plan.faults))
         done.agent_faults = len(plan.faults)
         if not is_tried:
             stage_takeover(home, takeover)
@@ -176,18 +178,18 @@ def take_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_trie
         _wait_for_groups(root, takeover)
     stage_takeover(home, takeover)
     try:
-        report = ask(root, ImportAgents(is_tried), timeout_s=IMPORT_TIMEOUT_S)
+        report = call_control_socket(root, ImportAgents(is_tried), timeout_s=IMPORT_TIMEOUT_S)
     except (NotRunning, Refused):
         drop_takeover(home)
         raise
     done.agents, done.present, done.groups = report.added, report.present, report.regrouped
     done.agent_faults = report.fault_count
-    done.left += _summary_lines(report.faults, report.fault_count)
+    done.left += _format_key_diagnostics(report.faults, report.fault_count)
 
 
-def _summary_lines(faults: Iterable[Diagnostic], count: int) -> list[str]:
+def _format_key_diagnostics(faults: Iterable[Diagnostic], count: int) -> list[str]:
     lines = [
-        f"client.keys{':' * bool(each.line)}{each.line or ''}: {each.found}; {each.expected}"
-        for each in faults
+        f"client.keys{':' * bool(diagnostic.line)}{diagnostic.line or ''}: {diagnostic.found}; {diagnostic.expected}"
+        for diagnostic in faults
     ]
     return [*lines, f"client.keys: {count - len(lines)} further faults"] if count > len(lines) else lines

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.output import table
+from garrison.cli.terminal.output import format_table
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.configuration import (
     CompareVersions,
@@ -72,13 +72,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Return 0 on success, 1 after a refusal or when no node answers."""
-    kinds = {"push": _push, "remove": _remove, "history": _history, "show": _show, "diff": _diff}
+    kinds = {
+        "push": _push_config,
+        "remove": _remove_config,
+        "history": _print_history,
+        "show": _print_version,
+        "diff": _print_diff,
+    }
     return {**kinds, "rollback": _rollback}[options.kind](options)
 
 
-def _push(options: argparse.Namespace) -> int:
+def _push_config(options: argparse.Namespace) -> int:
     try:
-        text = _read(options.file)
+        text = _read_config_text(options.file)
     except (OSError, UnicodeDecodeError) as error:
         fault = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
         print(f"ERROR: {options.file}: {fault}", file=sys.stderr)
@@ -87,23 +93,25 @@ def _push(options: argparse.Namespace) -> int:
         print(f"ERROR: {options.file}: longer than {MAX_BYTES} bytes", file=sys.stderr)
         return 1
     question = PushConfig(text, options.nodes, options.message, dry_run=options.dry_run)
-    return _change(options, question, is_dry_run=options.dry_run)
+    return _send_config_change(options, question, is_dry_run=options.dry_run)
 
 
-def _read(name: str) -> str:
+def _read_config_text(name: str) -> str:
     with sys.stdin.buffer if name == "-" else Path(name).open("rb") as stream:
         return stream.read(MAX_BYTES + 1).decode()
 
 
-def _remove(options: argparse.Namespace) -> int:
-    return _change(options, PushConfig(nodes=options.nodes, message=options.message, remove=True))
+def _remove_config(options: argparse.Namespace) -> int:
+    return _send_config_change(options, PushConfig(nodes=options.nodes, message=options.message, remove=True))
 
 
 def _rollback(options: argparse.Namespace) -> int:
-    return _change(options, RollBackConfig(options.version, options.message))
+    return _send_config_change(options, RollBackConfig(options.version, options.message))
 
 
-def _change(options: argparse.Namespace, request: Request[PushOutcome], *, is_dry_run: bool = False) -> int:
+def _send_config_change(
+    options: argparse.Namespace, request: Request[PushOutcome], *, is_dry_run: bool = False
+) -> int:
     answer = find_target(options).ask(request, timeout_s=PUSH_TIMEOUT_S)
     if is_dry_run and answer.changed:
         print("Every node accepts it.")
@@ -119,7 +127,7 @@ def _change(options: argparse.Namespace, request: Request[PushOutcome], *, is_dr
     return 0
 
 
-def _history(options: argparse.Namespace) -> int:
+def _print_history(options: argparse.Namespace) -> int:
     versions = find_target(options).ask(ListConfigVersions())
     if options.json:
         print_json(versions)
@@ -129,19 +137,19 @@ def _history(options: argparse.Namespace) -> int:
         return 0
     rows = [
         [
-            str(each.number),
-            utc_text(each.at),
-            printable(each.who, 100),
-            "all" + "".join(f", {name}" for name in each.nodes),
-            printable(each.message, 200) or "-",
+            str(version.number),
+            utc_text(version.at),
+            printable(version.who, 100),
+            "all" + "".join(f", {name}" for name in version.nodes),
+            printable(version.message, 200) or "-",
         ]
-        for each in versions
+        for version in versions
     ]
-    print(table(["version", "pushed", "by", "for", "message"], rows))
+    print(format_table(["version", "pushed", "by", "for", "message"], rows))
     return 0
 
 
-def _show(options: argparse.Namespace) -> int:
+def _print_version(options: argparse.Namespace) -> int:
     version = find_target(options).ask(ShowConfig(options.version))
     text = version.nodes.get(options.node, "") if options.node else version.text
     if not text:
@@ -154,7 +162,7 @@ def _show(options: argparse.Namespace) -> int:
     return 0
 
 
-def _diff(options: argparse.Namespace) -> int:
+def _print_diff(options: argparse.Namespace) -> int:
     answer = find_target(options).ask(CompareVersions(options.old, options.new))
     print(answer.text or "The two versions are the same.")
     return 0

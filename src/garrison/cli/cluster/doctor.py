@@ -7,12 +7,17 @@ import logging
 import sys
 from collections.abc import Sequence
 
-from garrison.cli.cluster.status_text import problem_lines
-from garrison.cli.terminal.output import table
+from garrison.cli.cluster.status_text import format_problems
+from garrison.cli.terminal.output import format_table
 from garrison.cluster.control.client import find_home, print_json
-from garrison.cluster.network.doctor_client import examine, probe_balancer
-from garrison.cluster.network.findings import BalancerProbe, Examination, balancer_findings, findings
-from garrison.cluster.network.placement import placement_of
+from garrison.cluster.network.doctor_client import examine_cluster, probe_balancer
+from garrison.cluster.network.findings import (
+    BalancerProbe,
+    Examination,
+    find_balancer_problems,
+    find_network_problems,
+)
+from garrison.cluster.network.placement import resolve_placement
 from garrison.cluster.rpc.status import ShownProblem
 from garrison.cluster.status.health import exit_status
 from garrison.config.home import Home
@@ -37,14 +42,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--home", help="the node's home folder (default: GARRISON_HOME)")
     parser.add_argument(
         "--through",
-        type=_balancer,
+        type=_parse_balancer_address,
         metavar="ADDRESS[:PORT]",
         help="also show which nodes a balancer reaches (default port: this node's port for agents)",
     )
     parser.add_argument("--json", action="store_true", help="print all data as JSON")
 
 
-def _balancer(text: str) -> tuple[str, int | None]:
+def _parse_balancer_address(text: str) -> tuple[str, int | None]:
     if is_host(bare := text.strip("[]")):
         return bare, None
     host, _, port = text.rpartition(":")
@@ -63,28 +68,33 @@ def run(options: argparse.Namespace) -> int:
         if not config.cluster.present or config.cluster.disabled:
             print(f"This node runs alone: {home.conf} has no <cluster>, or it is disabled.", file=sys.stderr)
             return BROKEN
-        placement = placement_of(config, home, entropy)
-        examination = examine(config, placement, SystemClock(), entropy)
+        placement = resolve_placement(config, home, entropy)
+        examination = examine_cluster(config, placement, SystemClock(), entropy)
     except GarrisonError as error:
         print(error, file=sys.stderr)
         return BROKEN
-    problems, probes = findings(examination), list[BalancerProbe]()
+    problems, probes = find_network_problems(examination), list[BalancerProbe]()
     if options.through is not None:
         (host, port), live = options.through, examination.live_nodes()
         probes = probe_balancer(host, port or config.agent_port, config.auth.port, placement.key, len(live))
-        problems += balancer_findings(host, probes, live)
+        problems += find_balancer_problems(host, probes, live)
     problems.sort(key=lambda problem: -problem.severity)
     shown = [ShownProblem.of(problem) for problem in problems]
     if options.json:
         print_json({"findings": shown, "examination": examination, "balancer": probes})
     else:
-        verdict = "\n".join(["Findings:", *problem_lines(shown)]) if shown else "Nothing is wrong."
-        parts = [_nodes_table(examination), _paths_table(examination), _balancer_table(probes), verdict]
+        verdict = "\n".join(["Findings:", *format_problems(shown)]) if shown else "Nothing is wrong."
+        parts = [
+            _format_nodes_table(examination),
+            _format_paths_table(examination),
+            _format_balancer_table(probes),
+            verdict,
+        ]
         print("\n\n".join(filter(None, parts)))
     return exit_status(problems)
 
 
-def _nodes_table(examination: Examination) -> str:
+def _format_nodes_table(examination: Examination) -> str:
     rows = [
         [
             survey.node,
@@ -97,10 +107,10 @@ def _nodes_table(examination: Examination) -> str:
         ]
         for survey in examination.views()
     ]
-    return table(["node", "address", "member", "version", "clock"], rows)
+    return format_table(["node", "address", "member", "version", "clock"], rows)
 
 
-def _paths_table(examination: Examination) -> str:
+def _format_paths_table(examination: Examination) -> str:
     rows = [
         [
             survey.node,
@@ -115,10 +125,10 @@ def _paths_table(examination: Examination) -> str:
         for survey in examination.views()
         for path in sorted(survey.paths, key=lambda path: (path.target, path.probe.address, path.probe.port))
     ]
-    return table(["from", "to", "port", "for", "round-trip", "result"], rows) if rows else ""
+    return format_table(["from", "to", "port", "for", "round-trip", "result"], rows) if rows else ""
 
 
-def _balancer_table(probes: Sequence[BalancerProbe]) -> str:
+def _format_balancer_table(probes: Sequence[BalancerProbe]) -> str:
     rows = [
         [probe.agent_port.address, outcome, str(count)]
         for probe in probes
@@ -130,4 +140,4 @@ def _balancer_table(probes: Sequence[BalancerProbe]) -> str:
         )
         if count
     ]
-    return table(["through", "reached", "connections"], rows) if rows else ""
+    return format_table(["through", "reached", "connections"], rows) if rows else ""

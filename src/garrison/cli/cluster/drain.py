@@ -51,7 +51,7 @@ def run_drain(options: argparse.Namespace) -> int:
     report = _ProgressPrinter(quiet=options.json)
     report(f"{options.node} {'is drained already' if answer.was_drained else 'takes no more agents'}")
     try:
-        progress = _follow(target, options.node, options.wait, report)
+        progress = _follow_progress(target, options.node, options.wait, report)
     except KeyboardInterrupt:
         print(f"\nThe drain of {options.node} goes on: run this again to watch", file=sys.stderr)
         return 1
@@ -83,7 +83,7 @@ class _ProgressPrinter:
             self._last = line
 
 
-def _follow(
+def _follow_progress(
     target: CommandTarget, node: str, wait_s: float, report: _ProgressPrinter
 ) -> DrainProgress | None:
     """Return the last progress within `wait_s`; None when the node did not answer, after printing the error."""

@@ -31,23 +31,23 @@ def run(options: argparse.Namespace) -> int:
     if options.json:
         print_json(drift)
     else:
-        print("\n".join(drift_lines(drift, shows_all=options.all)))
+        print("\n".join(format_drift(drift, shows_all=options.all)))
     return 0 if drift.clean else 1
 
 
-def drift_lines(drift: Drift, *, shows_all: bool) -> Iterator[str]:
+def format_drift(drift: Drift, *, shows_all: bool) -> Iterator[str]:
     """Yield the lines of the report; problems that need an operator come first."""
     both = [*drift.settings, *drift.files]
-    must = [each for each in drift.settings if not each.may]
-    may = [each for each in both if each.may]
-    files = [each for each in drift.files if not each.may]
+    must = [difference for difference in drift.settings if not difference.may]
+    may = [difference for difference in both if difference.may]
+    files = [difference for difference in drift.files if not difference.may]
     if drift.clean:
         yield f"{len(drift.nodes)} nodes agree in everything that must be equal."
     for node, why in sorted(drift.silent.items()):
         yield f"{node}: no data: {printable(why)}"
     if must:
         yield "Settings that must be equal but differ:"
-        yield from _differences(must)
+        yield from _format_differences(must)
     for node, sections in sorted(drift.unapplied.items()):
         yield f"Saved on {node} but not yet in use:"
         yield from (f"  {printable(section, 400)}" for section in sections)
@@ -55,15 +55,15 @@ def drift_lines(drift: Drift, *, shows_all: bool) -> Iterator[str]:
         yield f"The pushed configuration on {node}: {printable(why, 1000)}"
     if files:
         yield "Shared files that differ, by digest; (cluster) is the correct one:"
-        yield from _differences(files)
+        yield from _format_differences(files)
     if may and shows_all:
         yield "Allowed differences:"
-        yield from _differences(may)
+        yield from _format_differences(may)
     elif may:
         yield f"{len(may)} settings differ, which is allowed (--all shows them)."
 
 
-def _differences(differences: list[SettingDifference]) -> Iterator[str]:
+def _format_differences(differences: list[SettingDifference]) -> Iterator[str]:
     for difference in differences:
         yield f"  {printable(difference.path)}" + (f"    ({difference.may})" if difference.may else "")
         width = max(len(node) for node in difference.values)

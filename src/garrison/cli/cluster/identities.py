@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.output import table
+from garrison.cli.terminal.output import format_table
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.members import ListIdentities, RevokeIdentities
 from garrison.core.times import utc_text
@@ -26,7 +26,7 @@ def run_list(options: argparse.Namespace) -> int:
         print("No identity is issued: every node holds the cluster's key.")
     else:
         cells = [[row.node, row.role, row.id, utc_text(row.issued_at), row.by] for row in rows]
-        print(table(["node", "role", "identity", "issued", "by"], cells))
+        print(format_table(["node", "role", "identity", "issued", "by"], cells))
     return 0
 
 

@@ -6,7 +6,7 @@ import argparse
 import sys
 
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.output import table
+from garrison.cli.terminal.output import format_table
 from garrison.cluster.audit.changes import MAX_KEPT
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.status import ListChanges
@@ -43,5 +43,5 @@ def run(options: argparse.Namespace) -> int:
         ]
         for change in changes
     ]
-    print(table(["when", "who", "what", "which"], rows))
+    print(format_table(["when", "who", "what", "which"], rows))
     return 0

@@ -34,7 +34,7 @@ def add_join_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--instead-of", nargs="+", default=[], metavar="NODE", help="members to replace: names or addresses"
     )
-    _add_common(parser)
+    _add_common_options(parser)
 
 
 def add_leave_arguments(parser: argparse.ArgumentParser) -> None:
@@ -49,25 +49,25 @@ def add_leave_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="NODE",
         help="a member's name, or the address of one that is down for good",
     )
-    _add_common(parser)
+    _add_common_options(parser)
 
 
-def _add_common(parser: argparse.ArgumentParser) -> None:
+def _add_common_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="show the plan and change nothing")
     add_target_options(parser)
 
 
 def run_join(options: argparse.Namespace) -> int:
     """Return 0 when the engine works with the new members; otherwise print the reason and return 1."""
-    return _run(options, tuple(options.addresses), tuple(options.instead_of))
+    return _change_members(options, tuple(options.addresses), tuple(options.instead_of))
 
 
 def run_leave(options: argparse.Namespace) -> int:
     """Return 0 when the engine works without the removed members; otherwise print the reason and return 1."""
-    return _run(options, (), tuple(options.nodes))
+    return _change_members(options, (), tuple(options.nodes))
 
 
-def _run(options: argparse.Namespace, join: tuple[str, ...], leave: tuple[str, ...]) -> int:
+def _change_members(options: argparse.Namespace, join: tuple[str, ...], leave: tuple[str, ...]) -> int:
     plan = find_target(options).ask(PlanMembers(join, leave), timeout_s=30.0)
     _print_plan(plan)
     if plan.missing:
@@ -76,15 +76,15 @@ def _run(options: argparse.Namespace, join: tuple[str, ...], leave: tuple[str, .
     if options.dry_run:
         return 0
     find_target(options).ask(ChangeMembers(join=join, leave=leave), timeout_s=30.0)
-    return _follow(find_target(options), plan)
+    return _follow_progress(find_target(options), plan)
 
 
 def _print_plan(plan: MemberPlan) -> None:
     if plan.after == plan.before:
-        print(f"The members are already: {_named(plan, plan.after)}. Nothing has to change.")
+        print(f"The members are already: {_format_members(plan, plan.after)}. Nothing has to change.")
         return
-    print(f"Members now:   {_named(plan, plan.before)}; {plan.survived} of them may fail")
-    print(f"Members after: {_named(plan, plan.after)}; {plan.survives} of them may fail")
+    print(f"Members now:   {_format_members(plan, plan.before)}; {plan.survived} of them may fail")
+    print(f"Members after: {_format_members(plan, plan.after)}; {plan.survives} of them may fail")
     if len(plan.after) % 2 == 0:
         count = len(plan.after)
         print(f"{count} members tolerate no more failures than {count - 1}: add one more, or remove one")
@@ -118,12 +118,14 @@ def _print_missing(plan: MemberPlan) -> None:
         )
 
 
-def _named(plan: MemberPlan, addresses: Sequence[str]) -> str:
+def _format_members(plan: MemberPlan, addresses: Sequence[str]) -> str:
     names = plan.names
-    return ", ".join(f"{names[each]} ({each})" if each in names else each for each in addresses)
+    return ", ".join(
+        f"{names[address]} ({address})" if address in names else address for address in addresses
+    )
 
 
-def _follow(target: CommandTarget, plan: MemberPlan) -> int:
+def _follow_progress(target: CommandTarget, plan: MemberPlan) -> int:
     """Print the engine's progress until it works with the new members."""
     until, shown, fault = time.monotonic() + SETTLE_TIMEOUT_S, "", ""
     while time.monotonic() < until:

@@ -8,19 +8,19 @@ import time
 
 from garrison.cli.target.client import CommandTarget
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.output import table
+from garrison.cli.terminal.output import format_table
 from garrison.cli.terminal.time_options import duration_option
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.rpc.failover import Rebalance, RebalancePreview, RebalanceProgress, ShowRebalance
 from garrison.core.errors import Refused
-from garrison.core.rpc import plain
+from garrison.core.rpc import to_json_values
 
 POLL_INTERVAL_S = 1.0
 WAIT_S = 1800.0
 """Default time to watch the moves, which go on afterwards."""
 
 
-def _percent(text: str) -> int:
+def _parse_percent(text: str) -> int:
     if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 100):
         raise argparse.ArgumentTypeError(f"'{text}' is not a whole number of percent from 1 to 100")
     return int(text)
@@ -31,7 +31,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="show the planned moves, and move no agent")
     parser.add_argument(
         "--tolerance",
-        type=_percent,
+        type=_parse_percent,
         metavar="P",
         help="allowed distance of a node's load from the mean, in percent (default: <balance> in ossec.conf, or 10)",
     )
@@ -48,28 +48,28 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the nodes' loads and the moves; return 0 when the nodes are balanced at the end."""
-    found = find_target(options).ask(Rebalance(options.dry_run, options.tolerance))
+    plan = find_target(options).ask(Rebalance(options.dry_run, options.tolerance))
     if not options.json:
-        _show(found)
-    if options.dry_run or found.balanced:
+        _print_plan(plan)
+    if options.dry_run or plan.balanced:
         if options.json:
-            print_json(found)
+            print_json(plan)
         return 0
     try:
-        progress = _follow(find_target(options), options.wait, quiet=options.json)
+        progress = _follow_progress(find_target(options), options.wait, quiet=options.json)
     except KeyboardInterrupt:
         print("\nThe moves continue: run this again to watch", file=sys.stderr)
         return 1
     if progress is None:
         return 1
     if options.json:
-        print_json(plain(found) | plain(progress))
+        print_json(to_json_values(plan) | to_json_values(progress))
     else:
-        _show_end(progress)
+        _print_outcome(progress)
     return 0 if progress.outcome == "balanced" else 1
 
 
-def _show(found: RebalancePreview) -> None:
+def _print_plan(found: RebalancePreview) -> None:
     rows = [
         [
             row.name,
@@ -80,7 +80,7 @@ def _show(found: RebalancePreview) -> None:
         ]
         for row in found.nodes
     ]
-    print(table(["node", "agents", "events/s", "load", "gives next"], rows))
+    print(format_table(["node", "agents", "events/s", "load", "gives next"], rows))
     tolerance = found.tolerance_percent
     if found.balanced:
         print(f"balanced: every node is within {tolerance} % of the mean, or no move would bring them closer")
@@ -92,7 +92,7 @@ def _show(found: RebalancePreview) -> None:
         print(f"{found.pinned} agents are not moved for a day, because they came back after a move")
 
 
-def _follow(target: CommandTarget, wait_s: float, *, quiet: bool) -> RebalanceProgress | None:
+def _follow_progress(target: CommandTarget, wait_s: float, *, quiet: bool) -> RebalanceProgress | None:
     until, last = time.monotonic() + wait_s, ""
     while True:
         try:
@@ -109,7 +109,7 @@ def _follow(target: CommandTarget, wait_s: float, *, quiet: bool) -> RebalancePr
         time.sleep(POLL_INTERVAL_S)
 
 
-def _show_end(progress: RebalanceProgress) -> None:
+def _print_outcome(progress: RebalanceProgress) -> None:
     if progress.running:
         print("the moves continue: run this again to watch")
     elif progress.outcome:

@@ -6,8 +6,8 @@ import argparse
 import sys
 
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cluster.recovery.plan import Snapshot, is_alarmed
-from garrison.cluster.recovery.stores import not_recovered
+from garrison.cluster.recovery.plan import Snapshot, has_data_lost_by_engine
+from garrison.cluster.recovery.stores import list_unrecoverable_stores
 from garrison.cluster.rpc.recovery import RecoverCluster, RecoveryOutcome
 
 RECOVERY_TIMEOUT_S = 900.0
@@ -41,27 +41,27 @@ def run(options: argparse.Namespace) -> int:
     )
     for name in answer.silent:
         print(f"WARNING: {name} does not answer: its copy is ignored", file=sys.stderr)
-    if not any(map(is_alarmed, answer.snapshots)):
-        names = ", ".join(each.node for each in answer.snapshots)
+    if not any(map(has_data_lost_by_engine, answer.snapshots)):
+        names = ", ".join(snapshot.node for snapshot in answer.snapshots)
         print(f"Nothing is missing: the cluster engine has all agents and files of these nodes: {names}")
         print(
             "If a node with a copy is not listed: start it, wait until garrison cluster status shows it, and repeat this"
         )
         return 0
-    for each in answer.snapshots:
-        print(f"{each.node}: {_copy_text(each)}")
+    for snapshot in answer.snapshots:
+        print(f"{snapshot.node}: {_format_snapshot(snapshot)}")
     if options.accept_loss:
         print(f"{'Would delete' if options.dry_run else 'Deleted'} all that the cluster engine does not have")
     else:
         _print_restored(answer, "would be restored" if options.dry_run else "restored")
-    for store in not_recovered():
+    for store in list_unrecoverable_stores():
         print(f"Not recovered if the engine lost them: the {store.name}; {store.remedy}")
     for name in answer.late:
         print(f"WARNING: {name} has not applied it yet: see garrison cluster status", file=sys.stderr)
     return 1 if answer.late else 0
 
 
-def _copy_text(each: Snapshot) -> str:
+def _format_snapshot(each: Snapshot) -> str:
     """Return `keeps 6 agents, keeps 12 files`; "keeps" marks data that the engine does not have."""
     agents = f"{'keeps' if each.agents_alarm else 'has'} {each.agents} agents"
     return f"{agents}, {'keeps' if each.files_alarm else 'has'} {each.files} shared files"

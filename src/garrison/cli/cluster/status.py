@@ -7,7 +7,7 @@ import os
 import sys
 import time
 
-from garrison.cli.cluster.status_text import status_text
+from garrison.cli.cluster.status_text import format_status
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.status import ShowClusterStatus
@@ -38,11 +38,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Print the status, once or until Ctrl-C; return the exit status of the last one."""
     if not options.watch:
-        return _show(options, is_live=False)
+        return _print_status(options, is_live=False)
     count, status = 0, NO_ANSWER
     try:
         while True:
-            status = _show(options, is_live=sys.stdout.isatty())
+            status = _print_status(options, is_live=sys.stdout.isatty())
             count += 1
             if count == options.times:
                 return status
@@ -51,7 +51,7 @@ def run(options: argparse.Namespace) -> int:
         return status
 
 
-def _show(options: argparse.Namespace, *, is_live: bool) -> int:
+def _print_status(options: argparse.Namespace, *, is_live: bool) -> int:
     try:
         answer = find_target(options).ask(ShowClusterStatus())
     except GarrisonError as error:
@@ -62,5 +62,5 @@ def _show(options: argparse.Namespace, *, is_live: bool) -> int:
     else:
         is_colored = sys.stdout.isatty() and "NO_COLOR" not in os.environ
         clear = "\033[H\033[2J" if is_live else ""
-        print(clear + status_text(answer, is_colored=is_colored), flush=True)
+        print(clear + format_status(answer, is_colored=is_colored), flush=True)
     return answer.exit_status

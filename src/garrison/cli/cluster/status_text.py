@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from garrison.cli.terminal.output import table
+from garrison.cli.terminal.output import format_table
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.roles import quorum
 from garrison.cluster.rpc.status import ClusterStatus, ShownProblem
 from garrison.cluster.status.health import NodeView
 from garrison.cluster.status.report import NodeReport
 from garrison.core.times import duration_text, utc_text
-from garrison.history.segments import day_name
+from garrison.history.segments import format_day
 
 WORDS = {0: "healthy", 1: "needs attention", 2: "cannot do its work"}
 COLORS = {0: "32", 1: "33", 2: "31"}
@@ -20,53 +20,55 @@ HEADER = (
 ).split()
 
 
-def status_text(answer: ClusterStatus, *, is_colored: bool = False) -> str:
+def format_status(answer: ClusterStatus, *, is_colored: bool = False) -> str:
     """Return the problems, then a table with one line for each node."""
     view, status = answer.view, answer.exit_status
     title = f"Cluster {view.cluster}" if view.cluster else f"Node {view.asked}, alone"
-    lines = [_colored(f"{title}: {WORDS[status]}", COLORS[status], is_colored), _leadership(answer)]
-    lines += problem_lines(answer.problems, is_colored=is_colored)
-    rows = [_row(node, answer) for node in view.nodes]
-    parts = ["\n".join(lines), table(HEADER, rows), outputs_table(view.nodes)]
+    lines = [_colorize(f"{title}: {WORDS[status]}", COLORS[status], is_colored), _format_leadership(answer)]
+    lines += format_problems(answer.problems, is_colored=is_colored)
+    rows = [_format_node_row(node, answer) for node in view.nodes]
+    parts = ["\n".join(lines), format_table(HEADER, rows), format_outputs_table(view.nodes)]
     return "\n\n".join(filter(None, parts))
 
 
-def problem_lines(problems: Sequence[ShownProblem], *, is_colored: bool = False) -> list[str]:
+def format_problems(problems: Sequence[ShownProblem], *, is_colored: bool = False) -> list[str]:
     """Return two lines for each problem: the fault, and its remedy."""
     lines = []
     for problem in problems:
         color = COLORS[2 if problem.severity == "critical" else 1]
-        word = _colored(problem.severity.upper().ljust(8), color, is_colored)
+        word = _colorize(problem.severity.upper().ljust(8), color, is_colored)
         where = f"{problem.node}: " if problem.node else ""
         lines += [f"  {word} {where}{problem.what}", f"           -> {problem.do}"]
     return lines
 
 
-def outputs_table(nodes: Sequence[NodeView]) -> str:
+def format_outputs_table(nodes: Sequence[NodeView]) -> str:
     """Return a table with one line for each output of each node; an empty text without outputs."""
     rows = [
         [
-            each.name,
+            output.name,
             node.name,
-            each.state,
-            duration_text(each.lag_s),
-            _bytes(each.lag_bytes),
-            str(each.delivered),
-            str(each.refused),
-            each.target,
+            output.state,
+            duration_text(output.lag_s),
+            _format_bytes(output.lag_bytes),
+            str(output.delivered),
+            str(output.refused),
+            output.target,
         ]
         for node in nodes
         if node.report is not None
-        for each in node.report.outputs
+        for output in node.report.outputs
     ]
-    return table("output node state lag waiting delivered dead destination".split(), rows) if rows else ""
+    return (
+        format_table("output node state lag waiting delivered dead destination".split(), rows) if rows else ""
+    )
 
 
-def _colored(text: str, color: str, is_colored: bool) -> str:
+def _colorize(text: str, color: str, is_colored: bool) -> str:
     return f"\033[{color}m{text}\033[0m" if is_colored else text
 
 
-def _leadership(answer: ClusterStatus) -> str:
+def _format_leadership(answer: ClusterStatus) -> str:
     view = answer.view
     parts = [f"master {view.master}" if view.master else "no master"]
     if view.master_since is not None:
@@ -81,7 +83,7 @@ def _leadership(answer: ClusterStatus) -> str:
     return ", ".join(parts)
 
 
-def _row(node: NodeView, answer: ClusterStatus) -> list[str]:
+def _format_node_row(node: NodeView, answer: ClusterStatus) -> list[str]:
     view, report = answer.view, node.report
     role = "master" if node.name == view.master else "worker"
     if report is None:
@@ -92,22 +94,22 @@ def _row(node: NodeView, answer: ClusterStatus) -> list[str]:
     return [
         node.name,
         role,
-        _state(report),
+        _format_node_state(report),
         f"{max(0, states.get('active', 0) - states.get('lost', 0))}{pending}",
         f"{report.events_per_s:.1f}",
         f"{report.alerts_per_s:.1f}",
-        _bytes(report.waiting_bytes),
+        _format_bytes(report.waiting_bytes),
         f"{report.logs_free / report.logs_size:.0%} free" if report.logs_size else "?",
-        *(day_name(at * 1000) if at else "-" for at in (report.alerts_since, report.events_since)),
+        *(format_day(at * 1000) if at else "-" for at in (report.alerts_since, report.events_since)),
         f"{node.offset_s:+.3f}s" if node.offset_s is not None else "?",
-        _lag(next((each.lag for each in view.members if each.node == node.name), None)),
+        _format_lag(next((member.lag for member in view.members if member.node == node.name), None)),
         duration_text(report.uptime_s),
         report.version,
         report.config_digest[:7] or "-",
     ]
 
 
-def _state(report: NodeReport) -> str:
+def _format_node_state(report: NodeReport) -> str:
     if report.engine != "connected":
         return report.engine
     if report.closed:
@@ -115,11 +117,11 @@ def _state(report: NodeReport) -> str:
     return "ok"
 
 
-def _lag(lag: int | None) -> str:
+def _format_lag(lag: int | None) -> str:
     return "-" if lag is None else "away" if lag < 0 else str(lag)
 
 
-def _bytes(count: int) -> str:
+def _format_bytes(count: int) -> str:
     for unit, size in (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)):
         if count >= size:
             return f"{count / size:.1f} {unit}"

@@ -36,7 +36,7 @@ USAGE = """
     """
 
 
-def _table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+def _format_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Return header and rows as lines, each cell padded to its column's width."""
     lines = [tuple(name.upper() for name in header), *(tuple(map(str, row)) for row in rows)]
     widths = [max(map(len, column)) + 2 for column in zip(*lines, strict=True)]
@@ -44,13 +44,13 @@ def _table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join([layout % line for line in lines])
 
 
-def node_table(nodes: Iterable[ListedNode]) -> str:
+def format_node_table(nodes: Iterable[ListedNode]) -> str:
     """Return the output of `-l`."""
     rows = [[node.name, node.type, node.version, node.address] for node in nodes]
-    return _table(["name", "type", "version", "address"], rows)
+    return _format_table(["name", "type", "version", "address"], rows)
 
 
-def agent_table(agents: Iterable[ListedAgent]) -> str:
+def format_agent_table(agents: Iterable[ListedAgent]) -> str:
     """Return the output of `-a`; missing values read `unknown`."""
     rows = [
         [
@@ -63,19 +63,19 @@ def agent_table(agents: Iterable[ListedAgent]) -> str:
         ]
         for agent in agents
     ]
-    return _table(["id", "name", "ip", "status", "version", "node name"], rows)
+    return _format_table(["id", "name", "ip", "status", "version", "node name"], rows)
 
 
-def health_brief(health: HealthReport) -> str:
+def format_brief_health(health: HealthReport) -> str:
     """Return the output of `-i`: one line for each worker. With the printed newline it ends with an empty line."""
-    workers = _workers(health)
+    workers = _select_workers(health)
     text = f"Cluster name: {health.cluster}\n\n"
     text += f"Last completed synchronization for connected nodes ({len(workers)}):\n"
     for node in sorted(workers, key=lambda node: node.name):
         text += (
             f"    {node.name} ({node.address}): "
-            f"Integrity check: {_end(node.integrity_check)} | "
-            f"Integrity sync: {_end(node.integrity_sync)} | "
+            f"Integrity check: {_format_period_end(node.integrity_check)} | "
+            f"Integrity sync: {_format_period_end(node.integrity_sync)} | "
             "Agents-info: n/a | "
             "Agent-groups: n/a | "
             "Agent-groups full: n/a | "
@@ -84,25 +84,25 @@ def health_brief(health: HealthReport) -> str:
     return text
 
 
-def health_full(health: HealthReport) -> str:
+def format_full_health(health: HealthReport) -> str:
     """Return the output of `-i more`: one block for each node by name; the master has no status part."""
-    text = f"Cluster name: {health.cluster}\n\nConnected nodes ({len(_workers(health))}):\n\n"
+    text = f"Cluster name: {health.cluster}\n\nConnected nodes ({len(_select_workers(health))}):\n\n"
     for node in sorted(health.nodes, key=lambda node: node.name):
-        text += _node_block(node) + "\n"
+        text += _format_node_block(node) + "\n"
     return text.removesuffix("\n")
 
 
-def _node_block(node: NodeHealth) -> str:
+def _format_node_block(node: NodeHealth) -> str:
     text = f"    {node.name} ({node.address})\n"
     text += f"        Version: {node.version}\n"
     text += f"        Type: {node.type}\n"
     text += f"        Active agents: {node.active_agents}\n"
     if node.type == "worker":
-        text += _status_part(node)
+        text += _format_worker_status(node)
     return text
 
 
-def _status_part(node: NodeHealth) -> str:
+def _format_worker_status(node: NodeHealth) -> str:
     sync = node.integrity_sync
     shared, missing, extra = (sync.shared, sync.missing, sync.extra) if sync else (0, 0, 0)
     lines = [
@@ -110,39 +110,43 @@ def _status_part(node: NodeHealth) -> str:
         "            Last keep Alive:",
         f"                Last received: {node.last_keep_alive or 'n/a'}.",
         "            Integrity check:",
-        f"                Last integrity check: {_span(node.integrity_check)}.",
+        f"                Last integrity check: {_format_period(node.integrity_check)}.",
         "                Permission to check integrity: True.",
         "            Integrity sync:",
-        f"                Last integrity synchronization: {_span(node.integrity_sync)}.",
+        f"                Last integrity synchronization: {_format_period(node.integrity_sync)}.",
         f"                Synchronized files: Shared: {shared} | Missing: {missing} | Extra: {extra}.",
         "            Agents-info:",
-        f"                Last synchronization: {_span(None)}.",
+        f"                Last synchronization: {_format_period(None)}.",
         "                Number of synchronized chunks: 0.",
         "                Permission to synchronize agent-info: True.",
     ]
     for title in ("Agents-groups", "Agents-groups full"):
         lines += [
             f"            {title}:",
-            f"                Last synchronization: {_span(None)}.",
+            f"                Last synchronization: {_format_period(None)}.",
             "                Number of synchronized chunks: 0.",
         ]
     return "\n".join(lines) + "\n"
 
 
-def duration(seconds: float | None) -> str:
+def format_duration(seconds: float | None) -> str:
     """Return seconds with up to three decimals, at least `0.001s`; `n/a` for None."""
     if seconds is None:
         return "n/a"
     return "0.001s" if seconds < 0.0005 else f"{round(seconds, 3)}s"
 
 
-def _span(period: SyncPeriod | None) -> str:
-    return f"{duration(period.duration_s)} ({period.start} - {period.end})" if period else "n/a (n/a - n/a)"
+def _format_period(period: SyncPeriod | None) -> str:
+    return (
+        f"{format_duration(period.duration_s)} ({period.start} - {period.end})"
+        if period
+        else "n/a (n/a - n/a)"
+    )
 
 
-def _end(period: SyncPeriod | None) -> str:
+def _format_period_end(period: SyncPeriod | None) -> str:
     return period.end if period else "n/a"
 
 
-def _workers(health: HealthReport) -> list[NodeHealth]:
+def _select_workers(health: HealthReport) -> list[NodeHealth]:
     return [node for node in health.nodes if node.type == "worker"]

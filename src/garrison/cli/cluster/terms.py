@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.output import table
+from garrison.cli.terminal.output import format_table
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.failover import ListTerms
 from garrison.core.times import utc_text
@@ -39,5 +39,5 @@ def run(options: argparse.Namespace) -> int:
         ]
         for term in terms
     ]
-    print(table(["term", "master", "since", "reason", "previous"], rows))
+    print(format_table(["term", "master", "since", "reason", "previous"], rows))
     return 0

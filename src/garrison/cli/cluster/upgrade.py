@@ -13,7 +13,7 @@ from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.configuration import ShowDrift
 from garrison.cluster.rpc.status import ShowClusterStatus
-from garrison.cluster.status.upgrade import UpgradePlan, plan_upgrade, release_of
+from garrison.cluster.status.upgrade import UpgradePlan, parse_release, plan_upgrade
 from garrison.core import version
 from garrison.core.errors import Refused
 from garrison.wire.package_versions import rpm_key
@@ -27,7 +27,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--to",
-        type=_version,
+        type=_parse_version,
         metavar="VERSION",
         help="the new version (default: the newest of this tool and the nodes)",
     )
@@ -35,8 +35,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_target_options(parser)
 
 
-def _version(text: str) -> str:
-    if release_of(text) is None:
+def _parse_version(text: str) -> str:
+    if parse_release(text) is None:
         raise argparse.ArgumentTypeError(f"'{text}' is not a version such as 0.3.0")
     return text
 
@@ -48,42 +48,42 @@ def run(options: argparse.Namespace) -> int:
     versions = {version.GARRISON, *(node.report.version for node in view.nodes if node.report)}
     # In the order of RPM, a tilde puts a pre-release before its release.
     newest = max(
-        filter(release_of, versions), key=lambda text: rpm_key(re.sub(r"\.?(dev|a|b|rc)", r"~\1", text))
+        filter(parse_release, versions), key=lambda text: rpm_key(re.sub(r"\.?(dev|a|b|rc)", r"~\1", text))
     )
     plan = plan_upgrade(view, options.to or (newest if len(versions) > 1 else ""))
-    plan = replace(plan, notes=[*plan.notes, *_unapplied_changes(target)])
+    plan = replace(plan, notes=[*plan.notes, *_describe_unapplied_changes(target)])
     if options.json:
         print_json(plan)
     else:
-        _print(plan)
+        _print_plan(plan)
     return 0 if plan.is_safe else 1
 
 
-def _unapplied_changes(target: CommandTarget) -> list[str]:
+def _describe_unapplied_changes(target: CommandTarget) -> list[str]:
     try:
         unapplied = target.ask(ShowDrift()).unapplied
     except Refused as error:
         return [f"the configurations were not compared: {error}"]
     return [
-        f"{node}: its restart also applies saved changes: {', '.join(each)}"
-        for node, each in unapplied.items()
+        f"{node}: its restart also applies saved changes: {', '.join(changes)}"
+        for node, changes in unapplied.items()
     ]
 
 
-def _print(plan: UpgradePlan) -> None:
+def _print_plan(plan: UpgradePlan) -> None:
     upgrade = f"A rolling upgrade to {plan.to or 'the next release'}"
     print(
         f"{upgrade} is {'safe' if plan.is_safe else 'NOT safe'} now."
         if plan.steps
         else f"Every node runs {plan.to}."
     )
-    for text in (*plan.obstacles, *(f"note: {each}" for each in plan.notes)):
+    for text in (*plan.obstacles, *(f"note: {note}" for note in plan.notes)):
         print(f"  {text}")
     if not plan.steps:
         return
     print()
     rows = (
-        [place, each.node, each.role, each.version, each.agents] for place, each in enumerate(plan.steps, 1)
+        [place, step.node, step.role, step.version, step.agents] for place, step in enumerate(plan.steps, 1)
     )
     print_table(["order", "node", "role", "version", "agents"], rows)
     if plan.is_safe:

@@ -21,13 +21,13 @@ from pathlib import Path
 
 import yaml
 
-from garrison.cli.diagnose.redaction import Redactor, hidden_values
+from garrison.cli.diagnose.redaction import Redactor, find_secret_values
 from garrison.cluster.control.client import add_home_option, exchange, find_home
 from garrison.config.home import Home
 from garrison.config.reader import load_agent, load_kind, load_manager, load_text
 from garrison.config.xml import decode_xml, encode_element
 from garrison.core import version
-from garrison.core.errors import ConfigError, GarrisonError, Refused, error_text
+from garrison.core.errors import ConfigError, GarrisonError, Refused, format_error
 
 MAX_LOG_BYTES = 2 << 20
 """The end of each log."""
@@ -59,62 +59,64 @@ def run(options: argparse.Namespace) -> int:
     home = Home(find_home(options.home))
     if not home.conf.is_file():
         raise Refused(f"{home.root} is not a home folder: give --home, or set GARRISON_HOME")
-    redactor = Redactor(_secrets(home))
+    redactor = Redactor(_read_secrets(home))
     texts, missing = {}, []
-    for name, read in _parts(home, redactor, has_logs=not options.without_logs):
+    for name, read in _list_archive_parts(home, redactor, has_logs=not options.without_logs):
         try:
             texts[name] = read()
         except ConfigError as error:
             missing.append(f"{name}: it cannot be parsed at line {error.faults[0].line}")
         except (GarrisonError, OSError) as error:
-            missing.append(f"{name}: {redactor.text(error_text(error))}")
+            missing.append(f"{name}: {redactor.text(format_error(error))}")
     if missing:
         texts["missing.txt"] = "\n".join(missing)
     path = options.file or Path(time.strftime("garrison-diagnose-%Y%m%d-%H%M%S.tar.gz", time.gmtime()))
-    _write(path, texts)
-    print(f"{path}: {len(texts)} files", *(f"missing: {each}" for each in missing), sep="\n")
+    _write_archive(path, texts)
+    print(f"{path}: {len(texts)} files", *(f"missing: {missing_part}" for missing_part in missing), sep="\n")
     print(
         "Keys, passwords and tokens are removed. Names and addresses are not: read it before you publish it."
     )
     return 0
 
 
-def _configurations(home: Home) -> list[Path]:
+def _find_config_files(home: Home) -> list[Path]:
     return [path for pattern in CONFIGURATIONS for path in sorted(home.root.glob(pattern))]
 
 
-def _secrets(home: Home) -> Iterator[str]:
+def _read_secrets(home: Home) -> Iterator[str]:
     """Yield the secrets of a home. An unreadable file raises `OSError`, because its secrets could stay in the logs."""
 
     def text_of(path: Path) -> str:
         return path.read_text("utf-8", "replace") if path.is_file() else ""
 
-    for path in _configurations(home):
-        yield from hidden_values(text_of(path))
+    for path in _find_config_files(home):
+        yield from find_secret_values(text_of(path))
     named = re.findall(r"<authorization_pass_path>([^<]+)", text_of(home.conf))
-    for path in (home.authd_pass, *(home.root / each.strip() for each in named)):
+    for path in (home.authd_pass, *(home.root / file_name.strip() for file_name in named)):
         yield from map(str.strip, text_of(path).splitlines())
     yield from re.findall(r"(?m)^\S+ \S+ \S+ (\S+)", text_of(home.client_keys))
     yield from re.findall(r"(?m)^\S+: (\S+)$", text_of(home.api_yaml.parent / "security/first-passwords.txt"))
 
 
-def _parts(home: Home, redactor: Redactor, *, has_logs: bool) -> Iterator[tuple[str, Callable[[], str]]]:
+def _list_archive_parts(
+    home: Home, redactor: Redactor, *, has_logs: bool
+) -> Iterator[tuple[str, Callable[[], str]]]:
     """Yield the name of each file of the archive, and the function that returns its text without secrets."""
 
     def figures(question: str) -> str:
         return json.dumps(redactor.values(exchange(home.root, question, timeout_s=ANSWER_WITHIN_S)), indent=1)
 
-    yield "system.json", lambda: json.dumps(_system(home), indent=1)
-    yield "configuration-faults.txt", partial(_faults, home, redactor)
-    for path in _configurations(home):
-        yield str(path.relative_to(home.root)), partial(_xml, path, redactor)
+    yield "system.json", lambda: json.dumps(_collect_system_info(home), indent=1)
+    yield "configuration-faults.txt", partial(_format_config_errors, home, redactor)
+    for path in _find_config_files(home):
+        yield str(path.relative_to(home.root)), partial(_read_redacted_xml, path, redactor)
     files = {
-        home.local_internal_options: _internal_options,
-        home.internal_options: _internal_options,
-        home.api_yaml: _yaml,
+        home.local_internal_options: _read_internal_options,
+        home.internal_options: _read_internal_options,
+        home.api_yaml: _read_redacted_yaml,
     }
-    files |= {home.root / name: _tail for name in STATES}
-    files |= {home.logs / name: _tail for name in LOGS if has_logs}
+    files |= {home.root / name: _read_redacted_log_tail for name in STATES}
+    files |= {home.logs / name: _read_redacted_log_tail for name in LOGS if has_logs}
     for path, read in files.items():
         if path.is_file():
             yield str(path.relative_to(home.root)), partial(read, path, redactor)
@@ -122,7 +124,7 @@ def _parts(home: Home, redactor: Redactor, *, has_logs: bool) -> Iterator[tuple[
         yield f"figures/{question}.json", partial(figures, question)
 
 
-def _system(home: Home) -> dict[str, object]:
+def _collect_system_info(home: Home) -> dict[str, object]:
     folders = [path for path in (home.root, home.logs, home.engine) if path.is_dir()]
     try:
         system = platform.freedesktop_os_release()["PRETTY_NAME"]
@@ -139,39 +141,45 @@ def _system(home: Home) -> dict[str, object]:
         "load": os.getloadavg(),
         "memory_bytes": os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
         "disk_bytes": {str(path): shutil.disk_usage(path)._asdict() for path in folders},
-        "libraries": sorted(f"{each.name} {each.version}" for each in metadata.distributions()),
+        "libraries": sorted(
+            f"{distribution.name} {distribution.version}" for distribution in metadata.distributions()
+        ),
     }
 
 
-def _faults(home: Home, redactor: Redactor) -> str:
+def _format_config_errors(home: Home, redactor: Redactor) -> str:
     """Return the place of each fault, and its text up to the first value that it may quote."""
     try:
         faults = (load_agent(home) if load_kind(home) == "agent" else load_manager(home)).warnings
     except ConfigError as error:
         faults = error.faults
     return redactor.text(
-        "\n".join(f"{each.path}:{each.line}: {each.found.partition(':')[0]}" for each in faults)
+        "\n".join(
+            f"{diagnostic.path}:{diagnostic.line}: {diagnostic.found.partition(':')[0]}"
+            for diagnostic in faults
+        )
     )
 
 
-def _xml(path: Path, redactor: Redactor) -> str:
+def _read_redacted_xml(path: Path, redactor: Redactor) -> str:
     return "\n".join(
-        encode_element(redactor.element(each)) for each in decode_xml(load_text(path), str(path)).children
+        encode_element(redactor.element(element))
+        for element in decode_xml(load_text(path), str(path)).children
     )
 
 
-def _internal_options(path: Path, redactor: Redactor) -> str:
+def _read_internal_options(path: Path, redactor: Redactor) -> str:
     return redactor.text("\n".join(re.findall(r"(?m)^ *\w+\.\w+ *= *[0-9]+", load_text(path))))
 
 
-def _yaml(path: Path, redactor: Redactor) -> str:
+def _read_redacted_yaml(path: Path, redactor: Redactor) -> str:
     try:
         return yaml.safe_dump(redactor.setting("", yaml.safe_load(load_text(path))))
     except (yaml.YAMLError, ValueError, RecursionError) as error:
         raise Refused("it is not YAML") from error
 
 
-def _tail(path: Path, redactor: Redactor) -> str:
+def _read_redacted_log_tail(path: Path, redactor: Redactor) -> str:
     """Return the last whole lines. Links are refused, so that root never packs a file of the node user's choice."""
     if path.is_symlink():
         raise Refused("it is a link")
@@ -181,7 +189,7 @@ def _tail(path: Path, redactor: Redactor) -> str:
     return redactor.text(text.partition("\n")[2] if start else text)
 
 
-def _write(path: Path, texts: dict[str, str]) -> None:
+def _write_archive(path: Path, texts: dict[str, str]) -> None:
     """Create the archive for its owner alone; an existing file stays."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:

@@ -14,7 +14,7 @@ from html import unescape
 from typing import Any
 from urllib.parse import quote
 
-from garrison.config.outputs.options import MIN_TOKEN_CHARS, secrets_of
+from garrison.config.outputs.options import MIN_TOKEN_CHARS, collect_secrets
 from garrison.config.settings import MASK, is_secret
 from garrison.config.xml import XmlElement
 
@@ -48,29 +48,29 @@ _SHAPES = (
 """The secret is the group of a pattern, or its whole match."""
 
 
-def _sounds_secret(name: str) -> bool:
+def _is_secret_like_name(name: str) -> bool:
     return is_secret(name) or re.search(_SECRET_WORD, name.lower()) is not None
 
 
-def _is_plain(name: str, value: str) -> bool:
+def _is_safe_to_show(name: str, value: str) -> bool:
     if name in PLAIN_OPTIONS or _SWITCH.fullmatch(value):
         return True
-    return not _sounds_secret(name) and _QUANTITY.fullmatch(value) is not None
+    return not _is_secret_like_name(name) and _QUANTITY.fullmatch(value) is not None
 
 
-def hidden_values(xml_text: str) -> set[str]:
+def find_secret_values(xml_text: str) -> set[str]:
     """Return the values to remove from logs. The text may be broken XML, and its comments count too."""
-    found: set[str] = set()
+    secret_values: set[str] = set()
     for name, quoted, bare in _LEAF.findall(xml_text):
         text = (quoted or bare).strip()
-        for value in () if _is_plain(name, text) else (text, unescape(text)):
-            if _sounds_secret(name):
-                found |= secrets_of([XmlElement("secret", 0, text=value)])
+        for value in () if _is_safe_to_show(name, text) else (text, unescape(text)):
+            if _is_secret_like_name(name):
+                secret_values |= collect_secrets([XmlElement("secret", 0, text=value)])
                 if name.endswith("credentials"):  # USER:PASSWORD
-                    found.add(value.split(":", 1)[-1])
+                    secret_values.add(value.split(":", 1)[-1])
             elif len(value) >= MIN_TOKEN_CHARS:
-                found.add(value)
-    return found
+                secret_values.add(value)
+    return secret_values
 
 
 class Redactor:
@@ -90,7 +90,7 @@ class Redactor:
     def text(self, text: str) -> str:
         """Return free text. All patterns see the original, so that one mask cannot hide a secret from another."""
         spans = sorted(
-            found.span(found.re.groups) for pattern in self._patterns for found in pattern.finditer(text)
+            match.span(match.re.groups) for pattern in self._patterns for match in pattern.finditer(text)
         )
         pieces, end = [], 0
         for start, stop in spans:
@@ -102,18 +102,18 @@ class Redactor:
     def values(self, values: Any) -> Any:
         """Return JSON values whose texts are free text."""
         if isinstance(values, dict):
-            return {self.text(name): self.values(each) for name, each in values.items()}
+            return {self.text(name): self.values(member) for name, member in values.items()}
         if isinstance(values, list):
-            return [self.values(each) for each in values]
+            return [self.values(member) for member in values]
         return self.text(values) if isinstance(values, str) else values
 
     def setting(self, name: str, value: Any) -> Any:
         """Return the value of an option, which may hold further options, as far as it is known to be harmless."""
         if isinstance(value, dict):
-            return {self.text(str(key)): self.setting(str(key), each) for key, each in value.items()}
+            return {self.text(str(key)): self.setting(str(key), member) for key, member in value.items()}
         if isinstance(value, list):
-            return [self.setting(name, each) for each in value]
-        return self.values(value) if _is_plain(name, str(value)) else MASK
+            return [self.setting(name, member) for member in value]
+        return self.values(value) if _is_safe_to_show(name, str(value)) else MASK
 
     def element(self, element: XmlElement) -> XmlElement:
         """Return a section of a configuration in the same way."""

@@ -15,9 +15,9 @@ from garrison.cli.history import search_client
 from garrison.cli.history.results import (
     RecordPage,
     add_filter_options,
-    filter_values,
-    print_faults,
-    record_cells,
+    format_record_cells,
+    parse_filter_options,
+    print_warnings,
 )
 from garrison.cli.target.client import CommandTarget, QueryValues
 from garrison.cli.target.options import add_target_options, find_target
@@ -57,35 +57,35 @@ def run(options: argparse.Namespace) -> int:
         return search_client.run(options)
     target = find_target(options)
     if options.action == "show":
-        return _show(target, options.id)
-    for alerts in new_alerts(target, filter_values(options)):
+        return _show_alert(target, options.id)
+    for alerts in poll_new_alerts(target, parse_filter_options(options)):
         for alert in alerts:
-            cells = (printable(cell, MAX_CELL_CHARS) or "-" for cell in record_cells(alert, "alerts"))
+            cells = (printable(cell, MAX_CELL_CHARS) or "-" for cell in format_record_cells(alert, "alerts"))
             print(json.dumps(alert) if options.json else "  ".join(cells), flush=True)
         time.sleep(POLL_INTERVAL_S)
     return 0
 
 
-def _page(target: CommandTarget, query: QueryValues) -> RecordPage:
+def _fetch_alert_page(target: CommandTarget, query: QueryValues) -> RecordPage:
     return convert(target.call("GET", "/x/v1/alerts", query), RecordPage)
 
 
-def _show(target: CommandTarget, identity: str) -> int:
+def _show_alert(target: CommandTarget, identity: str) -> int:
     if not re.fullmatch(r"[0-9]{1,12}\.[0-9]{1,20}", identity):
         raise Refused(f"'{identity}' is not the id of an alert; garrison alerts list --json shows the ids")
     at_s = int(identity.partition(".")[0])  # an id begins with the time of its alert
     since, until = (time_text((at_s + offset_s) * 1000) for offset_s in (-DAY_S, DAY_S))
-    page = _page(target, {"q": f"id={identity}", "since": since, "until": until})
-    status = print_faults(page.faults())
-    found = [alert for alert in page.affected_items if alert.get("id") == identity]
-    if not found:
+    page = _fetch_alert_page(target, {"q": f"id={identity}", "since": since, "until": until})
+    status = print_warnings(page.faults())
+    matches = [alert for alert in page.affected_items if alert.get("id") == identity]
+    if not matches:
         raise Refused(f"no alert has the id {identity}")
-    for alert in found:  # two nodes may give the same id
+    for alert in matches:  # two nodes may give the same id
         print_json(alert)
     return status
 
 
-def new_alerts(target: CommandTarget, filters: QueryValues) -> Iterator[list[Document]]:
+def poll_new_alerts(target: CommandTarget, filters: QueryValues) -> Iterator[list[Document]]:
     """Search at each step, and yield the alerts that are new, oldest first. Gaps are printed as warnings.
 
     The periods are relative, so the clock of this host does not matter.
@@ -97,11 +97,13 @@ def new_alerts(target: CommandTarget, filters: QueryValues) -> Iterator[list[Doc
     while True:
         former, asked_at = asked_at, time.monotonic()
         since_s = math.floor(asked_at - former) + OVERLAP_S
-        page = _page(target, {**filters, "since": f"{since_s}s", "limit": MAX_LINES})
-        found = {f"{alert.get('node')} {alert.get('id')}": alert for alert in reversed(page.affected_items)}
-        print_faults(fault for fault in page.faults() if fault not in faults)
-        if page.total_affected_items > len(page.affected_items) and seen.isdisjoint(found):
-            print_faults(["alerts were skipped, because they come too fast: add a filter such as --level"])
-        yield [alert for key, alert in found.items() if key not in seen]
-        recent.append(set(found))
+        page = _fetch_alert_page(target, {**filters, "since": f"{since_s}s", "limit": MAX_LINES})
+        alerts_by_key = {
+            f"{alert.get('node')} {alert.get('id')}": alert for alert in reversed(page.affected_items)
+        }
+        print_warnings(fault for fault in page.faults() if fault not in faults)
+        if page.total_affected_items > len(page.affected_items) and seen.isdisjoint(alerts_by_key):
+            print_warnings(["alerts were skipped, because they come too fast: add a filter such as --level"])
+        yield [alert for key, alert in alerts_by_key.items() if key not in seen]
+        recent.append(set(alerts_by_key))
         seen, faults = set().union(*recent), page.faults()

@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from garrison.cli.terminal.output import add_json_option, print_error, table
+from garrison.cli.terminal.output import add_json_option, format_table, print_error
 from garrison.cluster.control.client import add_home_option, find_home, print_json
 from garrison.config.home import Home
 from garrison.config.model import HistoryConfig
@@ -18,8 +18,8 @@ from garrison.config.reader import load_manager
 from garrison.core.errors import GarrisonError, Refused
 from garrison.core.times import time_text
 from garrison.history.folder_store import all_folders
-from garrison.history.import_store import import_file, importable
-from garrison.history.segments import Segment, current
+from garrison.history.import_store import find_importable_files, import_file
+from garrison.history.segments import Segment, current_segments
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -50,21 +50,26 @@ def run(options: argparse.Namespace) -> int:
     try:
         config = load_manager(home).config.history
         return (
-            _import(home.logs, config, options)
+            _import_history(home.logs, config, options)
             if options.action == "import"
-            else _status(home.logs, as_json=options.json)
+            else _print_status(home.logs, as_json=options.json)
         )
     except (GarrisonError, OSError) as error:
         print_error(error)
         return 2
 
 
-def _status(logs: Path, *, as_json: bool) -> int:
+def _print_status(logs: Path, *, as_json: bool) -> int:
     rows, items = [], []
     for folder in all_folders(logs):
-        files = current(folder.segments())
-        times = [time_text(at) for each in files if each.records for at in (each.first_ms, each.last_ms)]
-        records, size = sum(each.records for each in files), sum(map(folder.size_of, files))
+        files = current_segments(folder.segments())
+        times = [
+            time_text(at)
+            for segment in files
+            if segment.records
+            for at in (segment.first_ms, segment.last_ms)
+        ]
+        records, size = sum(segment.records for segment in files), sum(map(folder.size_of, files))
         first, last = min(times, default=None), max(times, default=None)
         items.append(
             {
@@ -92,16 +97,18 @@ def _status(logs: Path, *, as_json: bool) -> int:
     if as_json:
         print_json(items)
     else:
-        print(table(["history", "kind", "from", "sealed until", "records", "files", "size"], rows))
+        print(format_table(["history", "kind", "from", "sealed until", "records", "files", "size"], rows))
     return 0
 
 
-def _import(logs: Path, config: HistoryConfig, options: argparse.Namespace) -> int:
+def _import_history(logs: Path, config: HistoryConfig, options: argparse.Namespace) -> int:
     if not (options.paths or options.from_bucket):
         raise Refused("name a file or a folder, or use --from-bucket")
     if logs.stat().st_uid != os.geteuid():
         raise Refused(f"run the import as the owner of {logs}, so that the node can read the new files")
-    sources = {str(file): import_file(logs, file) for path in options.paths for file in importable(path)}
+    sources = {
+        str(file): import_file(logs, file) for path in options.paths for file in find_importable_files(path)
+    }
     if options.from_bucket:
         if config.bucket is None:
             raise Refused("--from-bucket needs <history><s3> in etc/ossec.conf")
@@ -109,16 +116,16 @@ def _import(logs: Path, config: HistoryConfig, options: argparse.Namespace) -> i
 
         sources[config.bucket.url] = download(logs, config.bucket, options.from_bucket)
     horizon_ms = (time.time() - config.alerts.max_age_s) * 1000
-    return max(_report(name, segments, horizon_ms) for name, segments in sources.items())
+    return max(_import_and_report(name, segments, horizon_ms) for name, segments in sources.items())
 
 
-def _report(name: str, importing: Iterable[Segment], horizon_ms: float) -> int:
+def _import_and_report(name: str, importing: Iterable[Segment], horizon_ms: float) -> int:
     """Import one source, print its result, and return its exit status."""
     records = damaged = old = status = 0
     try:
-        for each in importing:
-            records, damaged = records + each.records, damaged + each.damaged
-            old += each.records * (each.last_ms < horizon_ms)
+        for imported in importing:
+            records, damaged = records + imported.records, damaged + imported.damaged
+            old += imported.records * (imported.last_ms < horizon_ms)
     except (GarrisonError, OSError, MemoryError) as error:
         print_error(error)
         status = 1

@@ -24,18 +24,23 @@ RECORD_COLUMNS = ("time", "node", "agent", "level", "rule", "source", "text")
 
 def add_filter_options(parser: argparse.ArgumentParser, parameters: Iterable[Parameter]) -> None:
     """Add one option for each parameter of the API."""
-    for each in parameters:
+    for api_parameter in parameters:
         parser.add_argument(
-            *(("-q", "--query") if each.name == "q" else (f"--{each.name.replace('_', '-')}",)),
+            *(
+                ("-q", "--query")
+                if api_parameter.name == "q"
+                else (f"--{api_parameter.name.replace('_', '-')}",)
+            ),
             dest="filters",
             action="append",
-            type=lambda text, parameter=each: (parameter, text),  # type: ignore[misc]
-            metavar=each.name.upper(),
-            help=each.about + (f" (default: {each.default})" if each.default else ""),
+            type=lambda text, parameter=api_parameter: (parameter, text),  # type: ignore[misc]
+            metavar=api_parameter.name.upper(),
+            help=api_parameter.about
+            + (f" (default: {api_parameter.default})" if api_parameter.default else ""),
         )
 
 
-def filter_values(options: argparse.Namespace) -> dict[str, Any]:
+def parse_filter_options(options: argparse.Namespace) -> dict[str, Any]:
     """Return the given filters by their names in the API; `Refused` names a wrong one."""
     values = {}
     for parameter, text in options.filters or ():
@@ -53,7 +58,9 @@ class ClusterResult(Struct, frozen=True):
 
     def faults(self) -> list[str]:
         """Return one sentence for each node of which records are missing."""
-        return [f"{node}: {each.fault}" for node, each in self.nodes.items() if each.fault]
+        return [
+            f"{node}: {node_result.fault}" for node, node_result in self.nodes.items() if node_result.fault
+        ]
 
 
 class RecordPage(ClusterResult, frozen=True):
@@ -83,7 +90,7 @@ class CountTable(ClusterResult, frozen=True):
     hints: tuple[str, ...] = ()
 
 
-def record_cells(record: Document, kind: str) -> list[str]:
+def format_record_cells(record: Document, kind: str) -> list[str]:
     """Return the cells of RECORD_COLUMNS for one of the `alerts` or `events`."""
     text = "rule.description" if kind == "alerts" else "full_log"
     fields = ("timestamp", "node", "agent.name", "rule.level", "rule.id", "source.ip", text)
@@ -93,7 +100,7 @@ def record_cells(record: Document, kind: str) -> list[str]:
     return [at, *cells]
 
 
-def print_faults(faults: Iterable[str]) -> int:
+def print_warnings(faults: Iterable[str]) -> int:
     """Print a warning for each fault; return the exit status, 1 if there is one."""
     lines = [f"WARNING: {printable(fault, None)}\n" for fault in faults]
     sys.stderr.writelines(lines)

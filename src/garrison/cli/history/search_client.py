@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from garrison.api.alerts.filter import FIELDS, FILTERS, TIMES, filter_of
+from garrison.api.alerts.filter import FIELDS, FILTERS, TIMES, build_filter
 from garrison.cli.history.results import (
     RECORD_COLUMNS,
     ClusterResult,
@@ -19,21 +19,21 @@ from garrison.cli.history.results import (
     CountTable,
     RecordPage,
     add_filter_options,
-    filter_values,
-    print_faults,
-    record_cells,
+    format_record_cells,
+    parse_filter_options,
+    print_warnings,
 )
 from garrison.cli.target.client import LocalTarget
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_error, print_table
-from garrison.cluster.control.client import ask, print_json
+from garrison.cluster.control.client import call_control_socket, print_json
 from garrison.core.errors import CoordinationError, GarrisonError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import convert
 from garrison.core.times import time_text
 from garrison.history.search.cluster_client import ClusterSearch
-from garrison.history.search.export_client import FORMATS, export
-from garrison.history.search.lines import alert_of
+from garrison.history.search.export_client import FORMATS, export_matches
+from garrison.history.search.lines import parse_alert_line
 from garrison.history.search.merge import empty_fields, top_values
 from garrison.history.search.messages import (
     MAX_LINES,
@@ -46,7 +46,7 @@ from garrison.history.search.messages import (
 from garrison.history.search.rpc_server import (
     REPLY_WITHIN_S,
     ListSearchedNodes,
-    result_of,
+    decode_search_result,
     search_on,
 )
 from garrison.history.search.service import EXPORT_IDLE_S
@@ -69,7 +69,9 @@ class _SocketPort:
         question = search_on(node, request)
         timeout_s = REPLY_WITHIN_S + (EXPORT_IDLE_S if question.is_export else 0)
         try:
-            return result_of(await asyncio.to_thread(ask, self._home, question, timeout_s=timeout_s))
+            return decode_search_result(
+                await asyncio.to_thread(call_control_socket, self._home, question, timeout_s=timeout_s)
+            )
         except Refused as error:
             if error.code in NO_ANSWER:
                 raise CoordinationError(error.message) from error
@@ -105,13 +107,13 @@ def run(options: argparse.Namespace) -> int:
     except (GarrisonError, OSError) as error:
         print_error(error)
         return 2
-    return print_faults(faults)
+    return print_warnings(faults)
 
 
 def _search(options: argparse.Namespace) -> list[str]:
-    given = ({"text": options.words} if options.words else {}) | filter_values(options)
-    values = {each.name: each.default for each in (*TIMES, *FILTERS)} | {"text": ""} | given
-    wanted = filter_of(values, None, datetime.now(UTC), "events" if options.events else "alerts")
+    given = ({"text": options.words} if options.words else {}) | parse_filter_options(options)
+    values = {parameter.name: parameter.default for parameter in (*TIMES, *FILTERS)} | {"text": ""} | given
+    wanted = build_filter(values, None, datetime.now(UTC), "events" if options.events else "alerts")
     if not 1 <= options.limit <= MAX_LINES:
         raise Refused(f"--limit: write a number from 1 to {MAX_LINES}, or use --export for all matches")
     if options.by is not None and not FIELDS.fits(options.by):
@@ -122,15 +124,17 @@ def _search(options: argparse.Namespace) -> list[str]:
         )
     target = find_target(options)
     if isinstance(target, LocalTarget):
-        result = asyncio.run(_through_socket(target.home, wanted, values["node"], options))
+        result = asyncio.run(_search_through_socket(target.home, wanted, values["node"], options))
     else:
-        result = _through_api(target, f"/x/v1/{wanted.kind}", given, options)
+        result = _search_through_api(target, f"/x/v1/{wanted.kind}", given, options)
     if options.json and not options.export:
         print_json(result)
     elif isinstance(result, CountTable):
         _print_counts(result)
     elif isinstance(result, RecordPage):
-        print_table(RECORD_COLUMNS, (record_cells(each, wanted.kind) for each in result.affected_items))
+        print_table(
+            RECORD_COLUMNS, (format_record_cells(record, wanted.kind) for record in result.affected_items)
+        )
         shown = f"{len(result.affected_items)} of {result.total_affected_items} {wanted.kind}"
         print(f"{shown} since {time_text(wanted.since * 1000)}", file=sys.stderr)
     sys.stdout.flush()
@@ -139,14 +143,16 @@ def _search(options: argparse.Namespace) -> list[str]:
     return result.faults()
 
 
-async def _through_socket(
+async def _search_through_socket(
     home: Path, wanted: AlertFilter, node: str, options: argparse.Namespace
 ) -> ClusterResult:
     """Return the result that the API would give; this way works on a node without an API too."""
-    nodes = ask(home, ListSearchedNodes())
+    nodes = call_control_socket(home, ListSearchedNodes())
     search = ClusterSearch(_SocketPort(home), nodes.live, nodes.missing, node, nodes.deletions)
     if options.export:
-        async with aclosing(export(search, wanted, options.export, is_partial=options.partial)) as pieces:
+        async with aclosing(
+            export_matches(search, wanted, options.export, is_partial=options.partial)
+        ) as pieces:
             async for piece in pieces:
                 sys.stdout.buffer.write(piece)
         return ClusterResult(search.outcomes)
@@ -154,19 +160,20 @@ async def _through_socket(
         request = CountValues(filter=wanted, by=tuple(options.by.split(",")))
         top = top_values(list((await search.gather(request, CountedValues)).values()), options.limit)
         rows = [
-            CountRow(each.values, each.count, time_text(each.first_ms), time_text(each.last_ms))
-            for each in top.groups
+            CountRow(group.values, group.count, time_text(group.first_ms), time_text(group.last_ms))
+            for group in top.groups
         ]
         hints = await search.hints(wanted, empty_fields(request.by, top))
         return CountTable(search.outcomes, request.by, rows, top.has_more, top.is_exact, tuple(hints))
     page, total = await search.page(wanted, 0, options.limit)
     records = [
-        {**(alert_of(each.hit.line or b"") or {"id": each.hit.id}), "node": each.node} for each in page
+        {**(parse_alert_line(node_hit.hit.line or b"") or {"id": node_hit.hit.id}), "node": node_hit.node}
+        for node_hit in page
     ]
     return RecordPage(search.outcomes, records, total, tuple(await search.hints(wanted, records=records)))
 
 
-def _through_api(
+def _search_through_api(
     api: RemoteTarget, path: str, filters: dict[str, Any], options: argparse.Namespace
 ) -> ClusterResult:
     if options.export:
@@ -185,10 +192,10 @@ def _through_api(
 
 
 def _print_counts(counts: CountTable) -> None:
-    groups = (each for each in counts.groups if len(each.values) == len(counts.by))
+    groups = (group for group in counts.groups if len(group.values) == len(counts.by))
     print_table(
         ["count", *counts.by, "first", "last"],
-        ([each.count, *each.values, each.first, each.last] for each in groups),
+        ([group.count, *group.values, group.first, group.last] for group in groups),
     )
     if counts.has_more:
         print(

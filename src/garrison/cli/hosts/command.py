@@ -16,16 +16,16 @@ from garrison.cli.hosts.table_text import (
     CountedValue,
     DataGap,
     ListedChange,
-    cell,
-    sides,
-    time_text,
-    value_row,
+    format_api_time,
+    format_before_and_after,
+    format_cell,
+    format_value_row,
 )
 from garrison.cli.target.client import QueryValues
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cli.terminal.time_options import time_option
-from garrison.cluster.control.client import checked_answer, print_json
+from garrison.cluster.control.client import print_json, validate_response
 from garrison.core.errors import Refused
 from garrison.core.rpc import Document
 
@@ -61,7 +61,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.epilog = EPILOG
     one = parser.add_mutually_exclusive_group()
     for option, kind, metavar, about in SEARCHES:
-        one.add_argument(option, dest="sought", type=_sought(kind), metavar=metavar, help=about)
+        one.add_argument(
+            option, dest="sought", type=_make_search_term_parser(kind), metavar=metavar, help=about
+        )
     parser.add_argument("-q", "--query", help="a query of the API, such as architecture=amd64")
     parser.add_argument("--rare", action="store_true", help="count the hosts of each name, rarest first")
     parser.add_argument(
@@ -71,22 +73,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     inherited: dict[str, Any] = {"epilog": EPILOG, "argument_default": argparse.SUPPRESS}
     diff = actions.add_parser("diff", help="compare a host with its past or with another host", **inherited)
     changes = actions.add_parser("changes", help="list each change of a host, newest first", **inherited)
-    for each in (diff, changes):
-        each.add_argument("host", metavar="HOST", help="the id or name of an agent")
-        each.add_argument(
+    for subparser in (diff, changes):
+        subparser.add_argument("host", metavar="HOST", help="the id or name of an agent")
+        subparser.add_argument(
             "--from", dest="start", type=time_option, metavar="TIME", help="default: the start of the history"
         )
-        each.add_argument("--to", "--as-of", type=time_option, metavar="TIME", help="default: now")
-        each.add_argument("--kinds", metavar="LIST", help="only these, such as packages,ports,processes")
+        subparser.add_argument("--to", "--as-of", type=time_option, metavar="TIME", help="default: now")
+        subparser.add_argument("--kinds", metavar="LIST", help="only these, such as packages,ports,processes")
     diff.add_argument("other", nargs="?", default=None, metavar="OTHER", help="a second host")
-    for each in (parser, diff, changes):
-        each.add_argument("--limit", type=int, metavar="N", help="rows (default: 500)")
-        add_json_option(each)
-        add_target_options(each)
+    for subparser in (parser, diff, changes):
+        subparser.add_argument("--limit", type=int, metavar="N", help="rows (default: 500)")
+        add_json_option(subparser)
+        add_target_options(subparser)
     parser.set_defaults(start=None, kinds=None, other=None)
 
 
-def _sought(kind: str) -> Callable[[str], tuple[str, str]]:
+def _make_search_term_parser(kind: str) -> Callable[[str], tuple[str, str]]:
     return lambda text: (kind, text)
 
 
@@ -97,7 +99,7 @@ def run(options: argparse.Namespace) -> int:
     elif options.sought or options.query or options.rare:
         raise Refused(f"garrison hosts {options.action} takes no search; choose its rows with --kinds")
     else:
-        _compare(options)
+        _compare_hosts(options)
     return 0
 
 
@@ -107,29 +109,31 @@ def _search(options: argparse.Namespace) -> None:
 
     def row(item: Document) -> list[str]:
         return [
-            *(cell(item, name) for name in ("agent_id", "agent_name", *shown)),
-            time_text(item.get("since")),
+            *(format_cell(item, name) for name in ("agent_id", "agent_name", *shown)),
+            format_api_time(item.get("since")),
         ]
 
     if options.rare:
-        _print(options, "/values", query, HostItems[CountedValue], ["name", "hosts", "on"], value_row)
+        _fetch_and_print_page(
+            options, "/values", query, HostItems[CountedValue], ["name", "hosts", "on"], format_value_row
+        )
     else:
         header = ["agent", "host", *(name.rpartition(".")[2] for name in shown), "since (UTC)"]
-        _print(options, "", query, HostItems[Document], header, row)
+        _fetch_and_print_page(options, "", query, HostItems[Document], header, row)
 
 
-def _no_match(options: argparse.Namespace) -> str:
+def _format_no_match_message(options: argparse.Namespace) -> str:
     """Return the text for an empty search. Missing data or a missing `=` must not look like a clean fleet."""
     kind, text = options.sought or ("os", "")
     if kind == "packages" and (words := re.fullmatch(r"([^<=> ]+) +([0-9][^<=> ]*)", text)):
         return f"No host has a package of this name. For a version, write {words[1]}={words[2]}"
     systems = find_target(options).call("GET", "/x/v1/hosts", {"kind": "os", "as_of": options.to, "limit": 1})
-    if checked_answer(systems, HostItems[Document]).affected_items:
+    if validate_response(systems, HostItems[Document]).affected_items:
         return "No host matches."
     return f"No host matches, but no host's system is known {'for that time' if options.to else 'yet'}."
 
 
-def _compare(options: argparse.Namespace) -> None:
+def _compare_hosts(options: argparse.Namespace) -> None:
     target = find_target(options)
     path = f"/{agent_id_of(target, options.host)}/{options.action}"
     query = {"from": options.start, "to": options.to, "kinds": options.kinds}
@@ -141,12 +145,18 @@ def _compare(options: argparse.Namespace) -> None:
         )
 
     def row(each: ListedChange) -> list[str]:
-        return [time_text(each.time), each.change, each.kind, each.name, *sides(each)][-len(header) :]
+        return [
+            format_api_time(each.time),
+            each.change,
+            each.kind,
+            each.name,
+            *format_before_and_after(each),
+        ][-len(header) :]
 
-    _print(options, path, query, HostItems[ListedChange], header, row)
+    _fetch_and_print_page(options, path, query, HostItems[ListedChange], header, row)
 
 
-def _print(
+def _fetch_and_print_page(
     options: argparse.Namespace,
     path: str,
     query: QueryValues,
@@ -156,13 +166,13 @@ def _print(
 ) -> None:
     query = {**query, "limit": options.limit, "wait_for_complete": "true"}
     data = find_target(options).call("GET", f"/x/v1/hosts{path}", query)
-    page = checked_answer(data, kind)
+    page = validate_response(data, kind)
     if options.json:
         print_json(data["affected_items"])
     elif page.affected_items:
         print_table(header, map(row, page.affected_items))
     elif not any(gap.reason == "no_data" for gap in page.gaps):
-        print("No differences." if options.action else _no_match(options), file=sys.stderr)
+        print("No differences." if options.action else _format_no_match_message(options), file=sys.stderr)
     for gap in page.gaps:
         print(gap, file=sys.stderr)
     if page.total_affected_items > len(page.affected_items):

@@ -50,7 +50,7 @@ class DataGap(Struct, frozen=True):
         if self.reason == "no_data":
             return f"There is no data of {self.agent_name} for: {kinds}."
         if self.reason == "starts_later":
-            return f"The data of {self.agent_name} begins at {time_text(self.since)} or later for: {kinds}."
+            return f"The data of {self.agent_name} begins at {format_api_time(self.since)} or later for: {kinds}."
         return f"{self.agent_name} has not sent all rows yet for: {kinds}."
 
 
@@ -63,36 +63,37 @@ class CountedValue(Struct, frozen=True):
     agents: Sequence[dict[str, str]]
 
 
-def time_text(iso: object) -> str:
+def format_api_time(iso: object) -> str:
     """Return `2026-12-01 08:00:00` for a time of the API, which is in UTC."""
     return str(iso).removesuffix("+00:00").replace("T", " ")
 
 
-def cell(item: Document, name: str) -> str:
+def format_cell(item: Document, name: str) -> str:
     """Return one field; hashes are cut short."""
     text = str(item.get(name, "")).strip()
     return text[:SHORT_HASH] if name in ("md5", "sha1", "sha256") else text
 
 
-def sides(change: ListedChange) -> list[str]:
+def format_before_and_after(change: ListedChange) -> list[str]:
     """Return the texts before and after: the main fields that differ, or a description of the only side."""
     shown, both = SHOWN.get(change.kind, ())[1:], (change.before, change.after)
     if change.kind == "ports":
         shown = ("process",)  # the name of the change holds the others
     if not change.fields or ("version" in change.fields and change.kind == "packages"):
         return [
-            "" if item is None else " ".join(cell(item, name) for name in shown).strip() or "present"
+            "" if item is None else " ".join(format_cell(item, name) for name in shown).strip() or "present"
             for item in both
         ]
     is_noise = ("md5", "sha1", "mtime", "inode").__contains__
     names = [name for name in change.fields if not is_noise(name)] or change.fields
     return [
-        " ".join(f"{name.rpartition('.')[2]}={cell(item or {}, name)}" for name in names) for item in both
+        " ".join(f"{name.rpartition('.')[2]}={format_cell(item or {}, name)}" for name in names)
+        for item in both
     ]
 
 
-def value_row(found: CountedValue) -> list[str]:
+def format_value_row(found: CountedValue) -> list[str]:
     """Return the value, its number of hosts, and their names."""
-    names = [each.get("name", "") for each in found.agents] + ["..."] * (found.hosts > len(found.agents))
+    names = [agent.get("name", "") for agent in found.agents] + ["..."] * (found.hosts > len(found.agents))
     value = " ".join(map(str, found.values.values()))
     return [value, f"{'' if found.is_exact else 'up to '}{found.hosts}", ", ".join(names)]

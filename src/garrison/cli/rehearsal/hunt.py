@@ -30,13 +30,13 @@ def run(options: argparse.Namespace) -> int:
     """Print the sightings; return 1 if there is one, and 2 without a complete result."""
 
     def request() -> JobRequest:
-        task = HuntTask(indicators=read_indicators(_read(options.file), options.file))
+        task = HuntTask(indicators=read_indicators(_read_indicator_file(options.file), options.file))
         return JobRequest(task=task, period=read_period(options.since, options.until), group=options.agents)
 
     return run_job(lambda: find_target(options), request, as_json=options.json, samples=options.samples)
 
 
-def _read(name: str) -> str:
+def _read_indicator_file(name: str) -> str:
     with nullcontext(sys.stdin.buffer) if name == "-" else Path(name).open("rb") as file:
         data = file.read(MAX_ORDER_BYTES + 1)
     if len(data) > MAX_ORDER_BYTES:

@@ -11,7 +11,7 @@ import sys
 import time
 from collections.abc import Callable
 
-from garrison.cli.rehearsal.report_text import status_lines
+from garrison.cli.rehearsal.report_text import format_job_status
 from garrison.cli.target.client import CommandTarget, LocalTarget
 from garrison.cli.target.operations import start_job
 from garrison.cli.target.options import add_target_options
@@ -22,7 +22,7 @@ from garrison.core.times import parse_time
 from garrison.history.rehearsal.hunt import HuntResult
 from garrison.history.rehearsal.orders import JobHeader, JobRequest
 from garrison.history.rehearsal.period import MAX_SAMPLES, ReplayPeriod
-from garrison.history.rehearsal.rpc import JobStatus, SendRequestChunk, ShowJob, StartJob, pieces_of
+from garrison.history.rehearsal.rpc import JobStatus, SendRequestChunk, ShowJob, StartJob, split_into_chunks
 from garrison.history.rehearsal.silence import SilenceResult
 
 NO_FINDING, FINDING, NO_ANSWER = 0, 1, 2
@@ -69,24 +69,24 @@ def run_job(
     """Run a job to its end and print the report or the error; return the exit status."""
     try:
         request, target = make_request(), find_node()
-        job = _start(target, request)
+        job = _submit_job(target, request)
         print(f"Job {job.id} runs on {', '.join(job.nodes)}. Ctrl+C stops it.", file=sys.stderr)
-        return print_status(follow(target, job.id), as_json=as_json, samples=samples)
+        return print_status(follow_job(target, job.id), as_json=as_json, samples=samples)
     except (GarrisonError, OSError, ValueError) as error:
         print_error(error)
         return NO_ANSWER
 
 
-def _start(target: CommandTarget, request: JobRequest) -> JobHeader:
+def _submit_job(target: CommandTarget, request: JobRequest) -> JobHeader:
     if not isinstance(target, LocalTarget):
         return start_job(target, request)
-    pieces = pieces_of(request)
+    pieces = split_into_chunks(request)
     for piece in pieces:
         target.ask(SendRequestChunk(piece))
     return target.ask(StartJob(pieces[0].upload), timeout_s=ANSWER_WITHIN_S)
 
 
-def follow(target: CommandTarget, job: str, *, stop: bool = False) -> JobStatus:
+def follow_job(target: CommandTarget, job: str, *, stop: bool = False) -> JobStatus:
     """Return the job's last status, and show the progress until then. A first signal stops the job, a second the tool."""
 
     def interrupt(number: int, _: object) -> None:
@@ -115,7 +115,7 @@ def print_status(status: JobStatus, *, as_json: bool, samples: int) -> int:
     if as_json:
         print_json(status)
     else:
-        print("\n".join(status_lines(status, samples)))
+        print("\n".join(format_job_status(status, samples)))
     result = status.result
     if status.over_limit or (isinstance(result, HuntResult) and result.sightings):
         return FINDING

@@ -7,9 +7,9 @@ import sys
 
 import msgspec
 
-from garrison.cli.rehearsal.job_client import NO_ANSWER, add_samples_option, follow, print_status
+from garrison.cli.rehearsal.job_client import NO_ANSWER, add_samples_option, follow_job, print_status
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cli.terminal.output import table
+from garrison.cli.terminal.output import format_table
 from garrison.cluster.control.client import print_json
 from garrison.core.errors import GarrisonError
 from garrison.core.times import utc_text
@@ -21,9 +21,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison jobs`."""
     one = parser.add_mutually_exclusive_group()
     one.add_argument(
-        "job", nargs="?", type=_job_id, metavar="JOB", help="wait for this job and print its report"
+        "job", nargs="?", type=_parse_job_id, metavar="JOB", help="wait for this job and print its report"
     )
-    one.add_argument("--stop", type=_job_id, metavar="JOB", help="stop this job and print its report so far")
+    one.add_argument(
+        "--stop", type=_parse_job_id, metavar="JOB", help="stop this job and print its report so far"
+    )
     parser.add_argument("--json", action="store_true", help="print JSON")
     add_samples_option(parser)
     add_target_options(parser)
@@ -34,7 +36,7 @@ def run(options: argparse.Namespace) -> int:
     try:
         target = find_target(options)
         if job := options.job or options.stop:
-            status = follow(target, job, stop=bool(options.stop))
+            status = follow_job(target, job, stop=bool(options.stop))
             return print_status(status, as_json=options.json, samples=options.samples)
         jobs = target.ask(ListJobs())
     except GarrisonError as error:
@@ -43,12 +45,21 @@ def run(options: argparse.Namespace) -> int:
     if options.json:
         print_json(jobs)
     else:
-        rows = ([each.id, each.kind, utc_text(each.started_at), each.started_by, each.about] for each in jobs)
-        print(table(["job", "kind", "started", "by", "about"], rows))
+        rows = (
+            [
+                job_header.id,
+                job_header.kind,
+                utc_text(job_header.started_at),
+                job_header.started_by,
+                job_header.about,
+            ]
+            for job_header in jobs
+        )
+        print(format_table(["job", "kind", "started", "by", "about"], rows))
     return 0
 
 
-def _job_id(text: str) -> str:
+def _parse_job_id(text: str) -> str:
     try:
         msgspec.convert(text, JobId)
     except msgspec.ValidationError as error:

@@ -82,32 +82,32 @@ def read_files(paths: Iterable[Path], home: Path | None) -> dict[str, bytes]:
     """Return the contents by their paths in a home folder. `StoreError` for a path without rules, or a doubled name."""
     files: dict[str, bytes] = {}
     for path in paths:
-        found = list(_named_contents(path))
-        if not found:
+        named_contents = list(_read_named_contents(path))
+        if not named_contents:
             raise StoreError(
                 str(path), "holds no rules, decoders or lists" if path.exists() else "no such file or folder"
             )
-        for name, content in found:
+        for name, content in named_contents:
             is_shipped = home and (home / "ruleset" / name).exists() and not (home / "etc" / name).exists()
             if files.setdefault(f"{'ruleset' if is_shipped else 'etc'}/{name}", content) != content:
                 raise StoreError(str(path), f"{name} is given twice, with different contents")
     return files
 
 
-def _named_contents(path: Path) -> Iterator[tuple[str, bytes]]:
+def _read_named_contents(path: Path) -> Iterator[tuple[str, bytes]]:
     """Yield names such as `rules/x.xml` with their contents. The first element of a file shows its kind."""
     for file in (path, *path.glob("[!.]*"), *path.glob("rules/[!.]*"), *path.glob("decoders/[!.]*")):
         if file.name.endswith(SUFFIXES) and file.is_file():
-            content = _read(file)
-            first = next((found[1] for found in _FIRST_ELEMENT.finditer(content) if found[1]), None)
+            content = _read_file(file)
+            first = next((match[1] for match in _FIRST_ELEMENT.finditer(content) if match[1]), None)
             is_decoder = file.parent.name == "decoders" or (file.suffix == ".xml" and first == b"decoder")
             yield f"{'decoders' if is_decoder else 'rules'}/{file.name}", content
     for file in path.glob("lists/**/[!.]*"):
         if file.suffix != ".cdb" and file.is_file():
-            yield str(file.relative_to(path)), _read(file)
+            yield str(file.relative_to(path)), _read_file(file)
 
 
-def _read(file: Path) -> bytes:
+def _read_file(file: Path) -> bytes:
     if file.stat().st_size > MAX_ORDER_BYTES:
         raise StoreError(str(file), f"has more than {MAX_ORDER_BYTES:,} bytes")
     return file.read_bytes()

@@ -13,7 +13,7 @@ import msgspec
 
 from garrison.analysis.event import Arrival, Event, Verdict
 from garrison.analysis.program import Program
-from garrison.analysis.rules.conditions import named
+from garrison.analysis.rules.conditions import field_getter
 from garrison.analysis.run import Analyzer
 
 CASE_TIME = 1_795_608_000.0
@@ -43,30 +43,35 @@ def read_case(value: Any) -> RuleCase:
     return case
 
 
-def judge_logs(program: Program, logs: list[str], queue: str = "1", location: str = "stdin") -> list[Verdict]:
+def analyze_logs(
+    program: Program, logs: list[str], queue: str = "1", location: str = "stdin"
+) -> list[Verdict]:
     """Return the verdicts of one new session, without those of logs that are no event."""
     analyzer = Analyzer(program, host_name=b"manager")
     verdicts = (analyzer.analyze(Arrival(queue, location.encode(), log.encode(), CASE_TIME)) for log in logs)
     return [verdict for verdict in verdicts if verdict is not None]
 
 
-def case_faults(program: Program, case: RuleCase) -> list[str]:
+def find_case_failures(program: Program, case: RuleCase) -> list[str]:
     """Return one text for each expectation that fails."""
     logs = [case.log] if isinstance(case.log, str) else case.log
-    verdicts = judge_logs(program, logs, case.queue, case.location)
+    verdicts = analyze_logs(program, logs, case.queue, case.location)
     if len(verdicts) < len(logs):
         return [f"a log is no valid event of queue {case.queue!r}"]
     last = verdicts[-1]
     compared: list[tuple[str, object, object]] = [
         ("alert", case.expected_alert, any(verdict.is_alert for verdict in verdicts)),
         ("rule", case.expected_rule, last.rule.id if last.rule else None),
-        ("program", case.expected_program, _field(last.event, "program_name")),
-        *((name, value, _field(last.event, name)) for name, value in (case.expected_fields or {}).items()),
+        ("program", case.expected_program, _read_event_field(last.event, "program_name")),
+        *(
+            (name, value, _read_event_field(last.event, name))
+            for name, value in (case.expected_fields or {}).items()
+        ),
     ]
     faults = [
-        f"{name} is {found!r}, expected {expected!r}"
-        for name, expected, found in compared
-        if expected is not None and found != expected
+        f"{name} is {actual!r}, expected {expected!r}"
+        for name, expected, actual in compared
+        if expected is not None and actual != expected
     ]
     level = max(verdict.level for verdict in verdicts)
     if not case.expected_min_level <= level <= case.expected_max_level:
@@ -74,6 +79,6 @@ def case_faults(program: Program, case: RuleCase) -> list[str]:
     return faults
 
 
-def _field(event: Event, name: str) -> str | None:
-    value = named(name.encode())(event)
+def _read_event_field(event: Event, name: str) -> str | None:
+    value = field_getter(name.encode())(event)
     return None if value is None else value.decode("utf-8", "replace")

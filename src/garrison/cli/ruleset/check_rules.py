@@ -36,7 +36,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     """Return 1 after an error, a rule that is left out, or a response or output without a rule; else 0."""
     try:
-        source, config = _source(arguments)
+        source, config = _load_source_to_check(arguments)
     except (RuleError, ConfigError) as error:
         for fault in error.faults:
             print(fault, file=sys.stderr)
@@ -46,9 +46,9 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         program = compile_program(source, filters=False)
     except RuleError as error:
-        print(f"{_print_faults(error.faults, source, arguments.quiet)}: the ruleset does not load")
+        print(f"{_print_diagnostics(error.faults, source, arguments.quiet)}: the ruleset does not load")
         return 1
-    counts = _print_faults(program.warnings, source, arguments.quiet, program.rule_count)
+    counts = _print_diagnostics(program.warnings, source, arguments.quiet, program.rule_count)
     if not arguments.quiet:
         for old, new in program.moved_ids.items():
             print(f"Your rule {old} has the id of a starter rule. That rule now has the id {new}.")
@@ -57,16 +57,16 @@ def run(arguments: argparse.Namespace) -> int:
     for problem in idle + silent:
         print(f"error: {problem}", file=sys.stderr)
     if program.left_out:
-        counts += f"; {_count(program.left_out, 'rule')} left out"
+        counts += f"; {_format_count(program.left_out, 'rule')} left out"
     if idle:
-        counts += f"; {_count(len(idle), 'active response')} without a rule"
+        counts += f"; {_format_count(len(idle), 'active response')} without a rule"
     if silent:
-        counts += f"; {_count(len(silent), 'output')} without a rule"
+        counts += f"; {_format_count(len(silent), 'output')} without a rule"
     print(counts)
     return int(bool(program.left_out or idle or silent))
 
 
-def _print_faults(
+def _print_diagnostics(
     faults: Sequence[Diagnostic], source: Source, is_quiet: bool, rules: int | None = None
 ) -> str:
     """Print the faults, and return their sum. `rules` is the number of loaded rules; None if the ruleset is broken."""
@@ -75,16 +75,20 @@ def _print_faults(
         if not (fault.is_warning and is_quiet) or fault.drops_rule:
             print(with_source_line(fault, texts), file=sys.stderr)
     errors = sum(not fault.is_warning for fault in faults)
-    counts = f"{_count(errors, 'error')}, {_count(len(faults) - errors, 'warning')}"
-    files = _count(len(source.decoders) + len(source.rules), "file")
-    return f"{counts} in {files}" if rules is None else f"{_count(rules, 'rule')} of {files} loaded, {counts}"
+    counts = f"{_format_count(errors, 'error')}, {_format_count(len(faults) - errors, 'warning')}"
+    files = _format_count(len(source.decoders) + len(source.rules), "file")
+    return (
+        f"{counts} in {files}"
+        if rules is None
+        else f"{_format_count(rules, 'rule')} of {files} loaded, {counts}"
+    )
 
 
-def _source(arguments: argparse.Namespace) -> tuple[Source | None, ManagerConfig | None]:
+def _load_source_to_check(arguments: argparse.Namespace) -> tuple[Source | None, ManagerConfig | None]:
     """Return the files to check, and the configuration of a home. The files are None after printing why."""
     folder = Path(arguments.folder) if arguments.folder else None
     if folder is None or (folder / "etc/ossec.conf").is_file():
-        return _home_source(find_home(str(folder) if folder is not None else arguments.home))
+        return _load_home_ruleset(find_home(str(folder) if folder is not None else arguments.home))
     if not folder.is_dir():
         print(f"{folder}: not a folder", file=sys.stderr)
         return None, None
@@ -94,16 +98,16 @@ def _source(arguments: argparse.Namespace) -> tuple[Source | None, ManagerConfig
     return load_folder(folder), None
 
 
-def installed_source(home: Path) -> Source:
+def load_installed_ruleset(home: Path) -> Source:
     """Return the ruleset of a node's home folder; the starter ruleset if the folder has no configuration."""
-    return _home_source(home)[0] if (home / "etc/ossec.conf").is_file() else load_folder(FOLDER)
+    return _load_home_ruleset(home)[0] if (home / "etc/ossec.conf").is_file() else load_folder(FOLDER)
 
 
-def _home_source(home: Path) -> tuple[Source, ManagerConfig]:
+def _load_home_ruleset(home: Path) -> tuple[Source, ManagerConfig]:
     config = load_manager(home).config
     timeframe_s = config.internal.analysisd_default_timeframe_s
     return load_ruleset(config.ruleset, config.alerts, home, timeframe_s=timeframe_s), config
 
 
-def _count(number: int, noun: str) -> str:
+def _format_count(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"

@@ -17,9 +17,9 @@ from garrison.analysis.explain import header_lines
 from garrison.analysis.source import Source, SourceFile
 from garrison.cli.rehearsal.job_client import read_period
 from garrison.cli.rehearsal.rehearse import rehearse_files
-from garrison.cli.ruleset.cases import case_faults, judge_logs, read_case
-from garrison.cli.ruleset.check_rules import installed_source
-from garrison.cli.ruleset.proposal import RuleProposal, UnusableSamples, propose
+from garrison.cli.ruleset.cases import analyze_logs, find_case_failures, read_case
+from garrison.cli.ruleset.check_rules import load_installed_ruleset
+from garrison.cli.ruleset.proposal import RuleProposal, UnusableSamples, propose_rule
 from garrison.cli.terminal.output import print_error
 from garrison.cluster.control.client import find_home
 from garrison.core.errors import ConfigError, RuleError, StoreError
@@ -54,8 +54,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         help="a file of cases, or a folder with tests/, rules/ and decoders/",
     )
-    for each in (new, test):
-        each.add_argument(
+    for subparser in (new, test):
+        subparser.add_argument(
             "--home", help="home folder (default: GARRISON_HOME, else the starter ruleset is used)"
         )
 
@@ -63,7 +63,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Return 0 on success, 1 if a test case fails, 2 for wrong input."""
     try:
-        return _new(options) if options.kind == "new" else _test(options)
+        return _create_rule_files(options) if options.kind == "new" else _run_test_cases(options)
     except (RuleError, ConfigError) as error:
         print("\n".join(map(str, error.faults)), file=sys.stderr)
     except (UnusableSamples, StoreError, OSError) as error:
@@ -71,16 +71,16 @@ def run(options: argparse.Namespace) -> int:
     return 2
 
 
-def _source(options: argparse.Namespace, folder: Path) -> Source:
+def _load_ruleset_with_folder(options: argparse.Namespace, folder: Path) -> Source:
     """Return the installed ruleset with the rules and decoders of `folder`."""
     home = find_home(options.home)
     if options.home and not (home / "etc/ossec.conf").is_file():
         raise StoreError(str(home), "is not a home folder: etc/ossec.conf is missing")
     paths = (*folder.glob("decoders/*.xml"), *folder.glob("rules/*.xml"))
-    return _extended(installed_source(home), {str(path): path.read_bytes() for path in paths})
+    return _extend_ruleset(load_installed_ruleset(home), {str(path): path.read_bytes() for path in paths})
 
 
-def _extended(source: Source, files: Mapping[str, bytes]) -> Source:
+def _extend_ruleset(source: Source, files: Mapping[str, bytes]) -> Source:
     """Return `source` with these files in loading order. A file replaces those with the same name."""
 
     def merged(kind: str, present: tuple[SourceFile, ...]) -> tuple[SourceFile, ...]:
@@ -94,7 +94,7 @@ def _extended(source: Source, files: Mapping[str, bytes]) -> Source:
     return replace(source, decoders=merged("decoders", source.decoders), rules=merged("rules", source.rules))
 
 
-def _new(options: argparse.Namespace) -> int:
+def _create_rule_files(options: argparse.Namespace) -> int:
     if not re.fullmatch(r"[a-z][a-z0-9_-]{0,63}", options.name):
         raise UnusableSamples("NAME must begin with a letter, and have only a-z, 0-9, - and _")
     if options.id is not None and not 1 <= options.id <= LAST_ID:
@@ -104,7 +104,7 @@ def _new(options: argparse.Namespace) -> int:
     except ValueError as error:
         raise UnusableSamples(f"--since: {error}") from error
     folder = options.out or Path(options.name)
-    proposal = _tested_proposal(options, _source(options, folder))
+    proposal = _build_and_test_proposal(options, _load_ruleset_with_folder(options, folder))
     for name in proposal.files:
         if (folder / name).exists():
             raise StoreError(str(folder / name), "exists already; choose another name")
@@ -126,7 +126,7 @@ def _new(options: argparse.Namespace) -> int:
     return 0
 
 
-def _tested_proposal(options: argparse.Namespace, source: Source) -> RuleProposal:
+def _build_and_test_proposal(options: argparse.Namespace, source: Source) -> RuleProposal:
     lines, program = _read_samples(options.samples), compile_program(source)
     taken = {rule.info.id for rule in program.rules}
     names = {Path(file.path).stem for file in (*source.decoders, *source.rules)}
@@ -134,17 +134,17 @@ def _tested_proposal(options: argparse.Namespace, source: Source) -> RuleProposa
         raise UnusableSamples(f"a file or a decoder has the name {options.name} already; choose another name")
     if options.id in taken:
         raise UnusableSamples(f"rule {options.id} exists already; leave out --id to get a free one")
-    print("\n".join(["First sample:", *header_lines(judge_logs(program, lines[:1])[0].event)]))
+    print("\n".join(["First sample:", *header_lines(analyze_logs(program, lines[:1])[0].event)]))
     rule_id = options.id or next(number for number in count(FIRST_OWN_ID) if number not in taken)
-    proposal = propose(program, lines, name=options.name, rule_id=rule_id, level=options.level)
+    proposal = propose_rule(program, lines, name=options.name, rule_id=rule_id, level=options.level)
     try:
-        extended = compile_program(_extended(source, proposal.files))
+        extended = compile_program(_extend_ruleset(source, proposal.files))
     except RuleError as error:
         raise UnusableSamples(
             f"the proposed rule does not load, and nothing was written: {error.faults[0]}"
         ) from error
     for number, case in enumerate(proposal.cases, 1):
-        if faults := case_faults(extended, case):
+        if faults := find_case_failures(extended, case):
             raise UnusableSamples(f"sample {number} fails with the proposed rule: {'; '.join(faults)}")
     return proposal
 
@@ -170,8 +170,8 @@ def _read_samples(path: Path) -> list[str]:
     return [line for line in lines if line]
 
 
-def _test(options: argparse.Namespace) -> int:
-    program = compile_program(_source(options, options.path))
+def _run_test_cases(options: argparse.Namespace) -> int:
+    program = compile_program(_load_ruleset_with_folder(options, options.path))
     total = failed = 0
     for path in sorted(options.path.glob("tests/*.jsonl")) if options.path.is_dir() else [options.path]:
         for number, line in enumerate(path.read_bytes().splitlines(), 1):
@@ -182,7 +182,7 @@ def _test(options: argparse.Namespace) -> int:
             except (ValueError, RecursionError) as error:
                 raise StoreError(f"{path}:{number}", f"invalid case: {error}") from error
             total += 1
-            if faults := case_faults(program, case):
+            if faults := find_case_failures(program, case):
                 failed += 1
                 print(printable(f"{path}:{number}: {'; '.join(faults)}", None))
     if not total:

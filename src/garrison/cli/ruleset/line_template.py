@@ -40,7 +40,7 @@ class LineTemplate:
     description: str
 
 
-def escaped(text: str) -> str:
+def escape_pattern(text: str) -> str:
     """Return a pattern for exactly this text that is safe inside the XML dialect, which has no entities."""
     text = re.sub(r"[\\^$.|?*+()\[\]{}]", r"\\\g<0>", text)
     return re.sub(r"[<\x00-\x1f]", lambda found: f"\\x{ord(found[0]):02x}", text)
@@ -54,7 +54,7 @@ def find_template(lines: Sequence[str]) -> LineTemplate | None:
             raise ValueError(
                 f"sample {number} has more than {MAX_TOKENS} words and signs; write its rule by hand"
             )
-    anchors = _anchors(rows)
+    anchors = _find_fixed_tokens(rows)
     if not any(len(rows[0][places[0]]) > 1 for places in anchors):
         return None
     pattern, description = "^", ""
@@ -62,44 +62,46 @@ def find_template(lines: Sequence[str]) -> LineTemplate | None:
     for starts, ends in pairwise(anchors):
         values = ["".join(row[start + 1 : end]) for row, start, end in zip(rows, starts, ends, strict=True)]
         if any(values):
-            name = _field_name(description, values, fields)
+            name = _guess_field_name(description, values, fields)
             fields[name] = values
-            pattern += f"({_value_pattern(values)})"
+            pattern += f"({_choose_value_pattern(values)})"
             description += f"$({name})"
         word = rows[0][ends[0]]
-        pattern += escaped(word)
+        pattern += escape_pattern(word)
         description += re.sub(r"[<>$\\\x00-\x1f]", " ", word)
     return LineTemplate(pattern + r"\s*$", fields, description.strip())
 
 
-def _anchors(rows: list[list[str]]) -> list[list[int]]:
+def _find_fixed_tokens(rows: list[list[str]]) -> list[list[int]]:
     """Return the fixed tokens in order, each as its position in every row. Rows begin and end with an empty token."""
     first = rows[0][1:-1]
-    found: dict[int, list[int]] = {place: [] for place in range(len(first)) if not _is_value(first, place)}
+    positions: dict[int, list[int]] = {
+        place: [] for place in range(len(first)) if not _is_variable_token(first, place)
+    }
     for row in rows:
         for block in SequenceMatcher(None, first, row[1:-1], autojunk=False).get_matching_blocks():
             for step in range(block.size):
-                if block.a + step in found:
-                    found[block.a + step].append(block.b + step + 1)
-    shared = [places for places in found.values() if len(places) == len(rows)]
+                if block.a + step in positions:
+                    positions[block.a + step].append(block.b + step + 1)
+    shared = [places for places in positions.values() if len(places) == len(rows)]
     return [[0] * len(rows), *shared, [len(row) - 1 for row in rows]]
 
 
-def _is_value(tokens: list[str], place: int) -> bool:
+def _is_variable_token(tokens: list[str], place: int) -> bool:
     token = tokens[place]
     follows_user = (
-        token[0].isalpha() and _last_word("".join(tokens[max(0, place - 4) : place])) in _USER_WORDS
+        token[0].isalpha() and _find_last_word("".join(tokens[max(0, place - 4) : place])) in _USER_WORDS
     )
     return follows_user or token[0].isdigit() or is_address(token.encode())
 
 
-def _last_word(text: str) -> str:
-    found = _LAST_WORD.search(text)
-    return found[1].lower() if found else ""
+def _find_last_word(text: str) -> str:
+    match = _LAST_WORD.search(text)
+    return match[1].lower() if match else ""
 
 
-def _field_name(before: str, values: list[str], taken: dict[str, list[str]]) -> str:
-    word = _last_word(before)
+def _guess_field_name(before: str, values: list[str], taken: dict[str, list[str]]) -> str:
+    word = _find_last_word(before)
     if all(is_address(value.encode()) for value in values):
         name = "dstip" if word in _DESTINATION_WORDS or "srcip" in taken else "srcip"
     elif side := re.search(r"\$\((src|dst)ip\)(?:\]?:| port )$", before):
@@ -113,7 +115,7 @@ def _field_name(before: str, values: list[str], taken: dict[str, list[str]]) -> 
     return name if name not in taken else next(f"{name}{n}" for n in count(2) if f"{name}{n}" not in taken)
 
 
-def _value_pattern(values: list[str]) -> str:
+def _choose_value_pattern(values: list[str]) -> str:
     if all(is_address(value.encode()) for value in values):
         return "[0-9A-Fa-f.:]+"
     for pattern in (r"\d+", r"\S+"):

@@ -12,19 +12,19 @@ import time
 from pathlib import Path
 from typing import Any, Protocol
 
-from garrison.alerts.attack import shown_mitre
+from garrison.alerts.attack import mitre_object
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import Context
 from garrison.analysis.program import Program
 from garrison.config.model import RuleTestConfig
-from garrison.core.errors import GarrisonError, error_text
+from garrison.core.errors import GarrisonError, format_error
 from garrison.core.unix_path import short_socket_path
 from garrison.pipeline import logtest
 
 SOCKET = "queue/sockets/logtest"
 REPLY_TIMEOUT_S = 60.0
 MAX_REPLY_BYTES = 64 * 1024 * 1024
-LOCAL = Context(manager_name="manager", cluster_name="wazuh", node_name="node01", mitre=shown_mitre)
+LOCAL = Context(manager_name="manager", cluster_name="wazuh", node_name="node01", mitre=mitre_object)
 
 
 class NodeUnavailable(GarrisonError):
@@ -48,12 +48,12 @@ class NodeLogTest:
     def is_running(self) -> bool:
         """Return True when a node accepts connections."""
         try:
-            self._connected().close()
+            self._connect().close()
         except OSError:
             return False
         return True
 
-    def _connected(self) -> socket.socket:
+    def _connect(self) -> socket.socket:
         link = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         link.settimeout(REPLY_TIMEOUT_S)
         try:
@@ -74,17 +74,19 @@ class NodeLogTest:
         }
         text = encode_json(request)
         try:
-            with self._connected() as link:
+            with self._connect() as link:
                 link.sendall(len(text).to_bytes(4, "little") + text)
                 reply: dict[str, Any] = json.loads(
-                    _read(link, int.from_bytes(_read(link, 4), "little")).decode("utf-8", "surrogateescape")
+                    _read_exactly(link, int.from_bytes(_read_exactly(link, 4), "little")).decode(
+                        "utf-8", "surrogateescape"
+                    )
                 )
                 return reply
         except (OSError, ValueError) as error:
-            raise NodeUnavailable(f"no answer at {self._path}: {error_text(error)}") from error
+            raise NodeUnavailable(f"no answer at {self._path}: {format_error(error)}") from error
 
 
-def _read(link: socket.socket, size: int) -> bytes:
+def _read_exactly(link: socket.socket, size: int) -> bytes:
     if size > MAX_REPLY_BYTES:
         raise ValueError(f"a reply of {size} bytes")
     parts: list[bytes] = []
@@ -109,7 +111,7 @@ class LocalLogTest:
         try:
             request = logtest.read_request(encode_json({"command": command, "parameters": parameters}))
         except logtest.BadRequest as error:
-            return logtest.failure(error.code, error.message)
+            return logtest.error_reply(error.code, error.message)
         if isinstance(request, logtest.Remove):
             return self._sessions.remove(request.token)
         now = time.monotonic()

@@ -36,18 +36,18 @@ def answer_lines(program: Program, lines: Iterable[bytes], *, explains: bool = F
         if not line.strip():
             continue
         try:
-            identity, logs, location, queue = _request(line)
+            identity, logs, location, queue = _parse_request(line)
         except (ValueError, RecursionError) as error:
             print(f"line {number}: invalid request: {error}", file=sys.stderr)
             status = 1
             continue
-        answer = answer_all(program, logs, location, queue=queue, explains=explains)
+        answer = analyze_session_logs(program, logs, location, queue=queue, explains=explains)
         sys.stdout.buffer.write(encode_json({"id": identity, **answer}) + b"\n")
     sys.stdout.buffer.flush()
     return status
 
 
-def _request(line: bytes) -> tuple[Any, list[str], str, str]:
+def _parse_request(line: bytes) -> tuple[Any, list[str], str, str]:
     request = json.loads(line)
     if not isinstance(request, dict):
         raise ValueError("expected an object")
@@ -68,7 +68,7 @@ def _request(line: bytes) -> tuple[Any, list[str], str, str]:
     return request.get("id"), logs, location, queue
 
 
-def answer_all(
+def analyze_session_logs(
     program: Program, logs: Sequence[str], location: str, *, queue: str = "1", explains: bool = False
 ) -> dict[str, Any]:
     """Return the answers to logs of one new session; decoder, rule and level are those of the last log."""
@@ -88,14 +88,14 @@ def answer_all(
             verdict, trace = tracer.analyze_traced(arrival)
         else:
             verdict = analyzer.analyze(arrival)
-        answers.append(_answer(verdict, int(arrival.at)))
+        answers.append(_build_response(verdict, int(arrival.at)))
         if tracer is not None and verdict is not None:
             answers[-1]["explain"] = explain_lines(verdict, trace)
-    note = _note(verdict, queue) if logs else ""
-    return {**_last(verdict), **({"note": note} if note else {}), "answers": answers}
+    note = _explain_undecoded_log(verdict, queue) if logs else ""
+    return {**_summarize_verdict(verdict), **({"note": note} if note else {}), "answers": answers}
 
 
-def _note(verdict: Verdict | None, queue: str) -> str:
+def _explain_undecoded_log(verdict: Verdict | None, queue: str) -> str:
     """Return why the last log was not decoded; an empty text if it was."""
     if verdict is None:
         form = """ Its messages have the form {"Event": "<Event>...</Event>"}.""" if queue == "f" else ""
@@ -103,15 +103,15 @@ def _note(verdict: Verdict | None, queue: str) -> str:
     return "" if verdict.event.decoder else " ".join(map(str.strip, header_lines(verdict.event)))
 
 
-def _answer(verdict: Verdict | None, at: int) -> dict[str, Any]:
+def _build_response(verdict: Verdict | None, at: int) -> dict[str, Any]:
     """Return one answer. A message without an event (a location that never ends) has an empty output."""
     if verdict is None:
         return {"alert": False, "output": {}}
     answer = {"alert": verdict.is_alert, "output": log_test_object(verdict, CONTEXT, f"{at}.0")}
-    return answer if verdict.sigma is None else {**answer, "sigma": _answer(verdict.sigma, at)}
+    return answer if verdict.sigma is None else {**answer, "sigma": _build_response(verdict.sigma, at)}
 
 
-def _last(verdict: Verdict | None) -> dict[str, Any]:
+def _summarize_verdict(verdict: Verdict | None) -> dict[str, Any]:
     if verdict is None:
         return {"decoder": None, "rule_id": None, "level": None}
     decoder, rule = verdict.event.decoder, verdict.rule

@@ -11,18 +11,18 @@ from typing import Any
 from garrison.core.log import printable
 
 
-def phases_text(output: Mapping[str, Any], *, alert: bool, debug: Sequence[str] | None = None) -> str:
+def format_phases(output: Mapping[str, Any], *, alert: bool, debug: Sequence[str] | None = None) -> str:
     """Return the phases of one reply's `output`; `debug` holds the texts of `rules_debug`."""
     header = dict(output.get("predecoder", {}))
     lines = ["**Phase 1: Completed pre-decoding."]
     if "full_log" in output:
-        lines.append(_line("full event", output["full_log"]))
-    lines += _named(header, ("timestamp", "hostname", "program_name"))
+        lines.append(_format_field_line("full event", output["full_log"]))
+    lines += _format_members_in_order(header, ("timestamp", "hostname", "program_name"))
     lines += ["", "**Phase 2: Completed decoding."]
     decoder = dict(output.get("decoder", {}))
     if decoder:
-        lines += _named(decoder, ("name", "parent"))
-        lines += _flat(output.get("data", {}))
+        lines += _format_members_in_order(decoder, ("name", "parent"))
+        lines += _format_nested_members(output.get("data", {}))
     else:
         lines.append("\tNo decoder matched.")
     if debug is not None:
@@ -31,42 +31,42 @@ def phases_text(output: Mapping[str, Any], *, alert: bool, debug: Sequence[str] 
     rule = dict(output.get("rule", {}))
     if rule:
         lines += ["", "**Phase 3: Completed filtering (rules)."]
-        lines += _named(rule, ("id", "level", "description", "groups", "firedtimes"))
+        lines += _format_members_in_order(rule, ("id", "level", "description", "groups", "firedtimes"))
         if alert:
             lines.append("**Alert to be generated.")
     return "\n".join(lines)
 
 
-def sigma_text(answer: Mapping[str, Any]) -> str:
+def format_sigma_matches(answer: Mapping[str, Any]) -> str:
     """Return the matching rules in the member `sigma` of a reply."""
     lines = ["", "**Sigma rules:"]
     for match in answer["output"]["rule"]["sigma"]:
-        lines.append(_line(f"{match['id']} (level {match['level']})", match["description"]))
+        lines.append(_format_field_line(f"{match['id']} (level {match['level']})", match["description"]))
     return "\n".join([*lines, "**Alert to be generated."] if answer["alert"] else lines)
 
 
-def _named(members: dict[str, Any], first: Sequence[str]) -> list[str]:
+def _format_members_in_order(members: dict[str, Any], first: Sequence[str]) -> list[str]:
     """Return the members in `first` in that order, then the others by name."""
-    lines = [_line(name, members.pop(name)) for name in first if name in members]
-    return lines + _flat(members)
+    lines = [_format_field_line(name, members.pop(name)) for name in first if name in members]
+    return lines + _format_nested_members(members)
 
 
-def _flat(members: Mapping[str, Any], prefix: str = "") -> list[str]:
+def _format_nested_members(members: Mapping[str, Any], prefix: str = "") -> list[str]:
     lines: list[str] = []
     for name, value in sorted(members.items()):
         if isinstance(value, dict):
-            lines += _flat(value, f"{prefix}{name}.")
+            lines += _format_nested_members(value, f"{prefix}{name}.")
         else:
-            lines.append(_line(prefix + name, value))
+            lines.append(_format_field_line(prefix + name, value))
     return lines
 
 
-def _line(name: str, value: object) -> str:
+def _format_field_line(name: str, value: object) -> str:
     text = f"\t{name}: '{value}'".replace("\r\n", "\n")
     return printable(text.encode("utf-8", "surrogateescape").decode("utf-8", "replace"), None, keeps="\n\t")
 
 
-def warnings_text(messages: Sequence[str]) -> str:
+def format_warnings(messages: Sequence[str]) -> str:
     """Return the warnings of a reply, followed by an empty line; empty without any."""
     lines = [f"** Wazuh-Logtest: {text}" for text in messages if text.startswith("WARNING")]
     return "\n".join([*lines, ""]) if lines else ""

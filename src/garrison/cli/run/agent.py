@@ -15,12 +15,12 @@ import sys
 from pathlib import Path
 
 from garrison.agent.service import serve
-from garrison.cli.setup.launchers import mend_launchers
+from garrison.cli.setup.launchers import repair_launchers
 from garrison.cluster.control.client import find_home
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
-from garrison.core.log import OssecFormatter, add_stderr
-from garrison.core.systemd import UnitState, reporting
+from garrison.core.log import OssecFormatter, add_stderr_handler
+from garrison.core.systemd import UnitState, reporting_to_systemd
 from garrison.core.tasks import Stop
 
 
@@ -36,8 +36,8 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"agent: {home} is not a home folder: it has no etc/", file=sys.stderr)
         return 1
     if "GARRISON_BACKGROUND" not in os.environ:
-        add_stderr(logging.getLogger("garrison"), OssecFormatter("wazuh-agentd"))
-    mend_launchers(home / "bin")
+        add_stderr_handler(logging.getLogger("garrison"), OssecFormatter("wazuh-agentd"))
+    repair_launchers(home / "bin")
     return asyncio.run(_serve(home))
 
 
@@ -51,5 +51,5 @@ async def _serve(home: Path) -> int:
     environment = {"NOTIFY_SOCKET": os.environ.pop("NOTIFY_SOCKET", "")}
     clock = SystemClock()
     # `serve` checks the configuration before its first wait, so an agent with a fault never reports that it is ready.
-    async with reporting(clock, lambda: UnitState(True, "Running"), environment):
+    async with reporting_to_systemd(clock, lambda: UnitState(True, "Running"), environment):
         return await serve(home, clock, SystemEntropy(), stop, reload=reload)

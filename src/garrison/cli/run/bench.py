@@ -39,7 +39,7 @@ from garrison.bench.scenarios import (
 )
 from garrison.cli.subcommand import Subcommand, add_subcommands
 from garrison.cli.terminal.time_options import duration_option
-from garrison.core.errors import GarrisonError, Refused, error_text
+from garrison.core.errors import GarrisonError, Refused, format_error
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -94,18 +94,18 @@ SCENARIOS = {
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add one subcommand for each scenario."""
     parts = {
-        name: Subcommand(scenario.help, _adder(scenario), lambda options: 0)
+        name: Subcommand(scenario.help, _make_argument_adder(scenario), lambda options: 0)
         for name, scenario in SCENARIOS.items()
     }
     add_subcommands(parser, parts, "scenario")
 
 
-def _adder(scenario: Scenario) -> Callable[[argparse.ArgumentParser], None]:
+def _make_argument_adder(scenario: Scenario) -> Callable[[argparse.ArgumentParser], None]:
     def add(parser: argparse.ArgumentParser) -> None:
         measured = "Give --start to measure new nodes, or --manager for a running manager."
         parser.description = f"{scenario.help[:1].upper()}{scenario.help[1:]}. {measured}"
-        _add_managers(parser, scenario)
-        _add_load(parser, scenario)
+        _add_manager_options(parser, scenario)
+        _add_load_options(parser, scenario)
         outputs = parser.add_argument_group("outputs")
         outputs.add_argument("--json", type=Path, metavar="FILE", help="write all results to FILE")
         outputs.add_argument(
@@ -115,7 +115,7 @@ def _adder(scenario: Scenario) -> Callable[[argparse.ArgumentParser], None]:
     return add
 
 
-def _add_managers(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
+def _add_manager_options(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
     own = parser.add_argument_group("new nodes for this run")
     own.add_argument("--start", action="store_true", help="start new nodes on loopback addresses")
     own.add_argument(
@@ -185,7 +185,7 @@ def _add_managers(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
     )
 
 
-def _add_load(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
+def _add_load_options(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
     load = parser.add_argument_group("load")
     load.add_argument(
         "--agents",
@@ -299,25 +299,25 @@ def run(options: argparse.Namespace) -> int:
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, lambda number, frame: signal.raise_signal(signal.SIGINT))
     try:
-        earlier = _earlier(options.compare)
+        earlier = _read_earlier_result(options.compare)
         wanted = read_options(options)
-        bench_options.check(wanted)
-        result = _measure(options, wanted)
+        bench_options.validate_options(wanted)
+        result = _run_benchmark(options, wanted)
     except (GarrisonError, OSError) as error:
-        print(f"garrison bench: {error_text(error)}", file=sys.stderr)
+        print(f"garrison bench: {format_error(error)}", file=sys.stderr)
         return 2
     except KeyboardInterrupt:
         print("garrison bench: interrupted", file=sys.stderr)
         return 130
-    print(table.text_of(result))
+    print(table.format_result(result))
     if options.json is not None:
         options.json.write_text(result.to_json())
     if earlier is not None:
-        print("\n" + compare.comparison(earlier, result))
+        print("\n" + compare.format_comparison(earlier, result))
     return 1 if result.problems else 0
 
 
-def _earlier(path: Path | None) -> Result | None:
+def _read_earlier_result(path: Path | None) -> Result | None:
     """Return the earlier result. It is read first, so that a wrong file is reported before the run."""
     return None if path is None else read_result(path.read_text("utf-8"), str(path))
 
@@ -359,7 +359,7 @@ def read_targets(options: argparse.Namespace) -> tuple[BenchmarkTarget, ...]:
     targets = []
     for number, word in enumerate(options.manager):
         try:
-            address, port = bench_options.parse_place(word, AGENT_PORT)
+            address, port = bench_options.parse_endpoint(word, AGENT_PORT)
         except ValueError:
             raise Refused(f"--manager {word}: give ADDRESS or ADDRESS:PORT") from None
         home = options.home[number] if number < len(options.home) else None
@@ -372,7 +372,7 @@ def read_targets(options: argparse.Namespace) -> tuple[BenchmarkTarget, ...]:
             raise Refused(f"--alerts {alerts}: no such file")
         pids = tuple(options.pid) if number == 0 else ()
         try:
-            console = bench_options.parse_place(options.console or address, CONSOLE_PORT)
+            console = bench_options.parse_endpoint(options.console or address, CONSOLE_PORT)
         except ValueError:
             raise Refused(f"--console {options.console}: give ADDRESS or ADDRESS:PORT") from None
         targets.append(
@@ -389,13 +389,13 @@ def read_targets(options: argparse.Namespace) -> tuple[BenchmarkTarget, ...]:
     return tuple(targets)
 
 
-def _measure(options: argparse.Namespace, wanted: BenchmarkOptions) -> Result:
+def _run_benchmark(options: argparse.Namespace, wanted: BenchmarkOptions) -> Result:
     limits = read_limits()
     if options.start and options.manager:
         raise Refused("--start and --manager exclude each other")
     if options.start and wanted.keys is not None:
         raise Refused("--start creates its own agents: do not give --keys")
-    if wrong := [word for word in options.set if not bench_options.is_setting(word)]:
+    if wrong := [word for word in options.set if not bench_options.is_internal_option(word)]:
         raise Refused(f"--set {wrong[0]}: give an internal option, such as garrison.admission_rate=500")
     folder = options.folder or Path(tempfile.mkdtemp(prefix="garrison-bench-"))
     folder.mkdir(parents=True, exist_ok=True)
@@ -412,7 +412,7 @@ def _measure(options: argparse.Namespace, wanted: BenchmarkOptions) -> Result:
             own.lay_out()
         targets = () if own is not None else read_targets(options)
         return uvloop.run(
-            _play(
+            _play_scenario(
                 options,
                 wanted,
                 BenchmarkRun(options=wanted, targets=targets, limits=limits, folder=folder, own=own),
@@ -425,7 +425,7 @@ def _measure(options: argparse.Namespace, wanted: BenchmarkOptions) -> Result:
             shutil.rmtree(folder, ignore_errors=True)
 
 
-async def _play(options: argparse.Namespace, wanted: BenchmarkOptions, made: BenchmarkRun) -> Result:
+async def _play_scenario(options: argparse.Namespace, wanted: BenchmarkOptions, made: BenchmarkRun) -> Result:
     try:
         if made.own is not None:
             made.say(f"{made.own.count} node(s) start in {made.own.folder} ...")

@@ -8,7 +8,7 @@ import sys
 
 import uvloop
 
-from garrison.cli.setup.launchers import mend_launchers
+from garrison.cli.setup.launchers import repair_launchers
 from garrison.cluster.control.client import find_home
 from garrison.config.home import Home
 from garrison.core.clock import SystemClock
@@ -29,7 +29,7 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"{home.conf}: no such file; create a home folder with: garrison init manager", file=sys.stderr)
         return 1
     open_logs(home, to_terminal="GARRISON_BACKGROUND" not in os.environ)
-    mend_launchers(home.bin)
+    repair_launchers(home.bin)
     status = uvloop.run(serve(home, SystemClock(), SystemEntropy()))
     if status == RESTART:  # the same process, so that a service manager sees no exit
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])

@@ -6,8 +6,8 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cluster.balance.proxy_conf import BalancerOptions, haproxy_conf, nginx_conf
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
+from garrison.cluster.balance.proxy_conf import BalancerOptions, render_haproxy_conf, render_nginx_conf
+from garrison.cluster.control.client import NotRunning, add_home_option, call_control_socket, find_home
 from garrison.cluster.rpc.nodes import ListBalancedNodes
 from garrison.core.errors import Refused
 
@@ -49,8 +49,10 @@ def run(arguments: argparse.Namespace) -> int:
         folder=Path(arguments.folder).absolute(),
     )
     try:
-        nodes = ask(find_home(arguments.home), ListBalancedNodes())
-        print((nginx_conf if arguments.kind == "nginx" else haproxy_conf)(nodes, settings), end="")
+        nodes = call_control_socket(find_home(arguments.home), ListBalancedNodes())
+        print(
+            (render_nginx_conf if arguments.kind == "nginx" else render_haproxy_conf)(nodes, settings), end=""
+        )
     except (NotRunning, Refused) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1

@@ -14,11 +14,11 @@ from importlib import resources
 from pathlib import Path
 
 from garrison.agent.config_reader import detect_profile
-from garrison.cli.backup.former_config import FormerConfig, with_sections
+from garrison.cli.backup.former_config import FormerConfig, append_imported_sections
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
 from garrison.cli.backup.import_home import print_closed_ports, print_not_imported, print_rule_count
 from garrison.cli.backup.restore import print_report
-from garrison.cli.backup.take_over import PASSWORD, take_over
+from garrison.cli.backup.take_over import PASSWORD, import_files_and_agents
 from garrison.cli.setup.launchers import AGENT_TOOLS, NODE_TOOLS, write_launchers
 from garrison.cli.terminal.time_options import duration_option
 from garrison.cluster.control.client import NotRunning
@@ -32,7 +32,7 @@ from garrison.config.sections.default_logs import JOURNALD, default_logs
 from garrison.core import version
 from garrison.core.errors import ConfigError, Diagnostic, Refused, StoreError
 from garrison.core.files import write_atomic
-from garrison.enrollment.password_store import make_password
+from garrison.enrollment.password_store import generate_password
 from garrison.filesync.merge import AGENT_CONF_TEMPLATE
 from garrison.ruleset import FORMER_NAMES
 from garrison.wire.response_order import encode_table
@@ -223,7 +223,7 @@ def run(arguments: argparse.Namespace) -> int:
     """Create the folder; return 0 on success, or print every error, write nothing and return 1."""
     home = Home(Path(arguments.home).resolve())
     if arguments.kind == "refresh":
-        return _refresh(home)
+        return _refresh_home(home)
     former = None
     if arguments.kind == "manager" and arguments.from_home:
         try:
@@ -234,40 +234,42 @@ def run(arguments: argparse.Namespace) -> int:
         password = former.files.get(PASSWORD, b"").decode("utf-8", "replace").partition("\n")[0]
         arguments.password = arguments.password or password or None
     text = (
-        _manager_text(arguments, former.config if former else FormerConfig())
+        _render_manager_config(arguments, former.config if former else FormerConfig())
         if arguments.kind == "manager"
-        else _agent_text(arguments)
+        else _render_agent_config(arguments)
     )
     if former is not None:
-        text = with_sections(text, former.config, has_stock_rules=former.has_stock_rules)
+        text = append_imported_sections(text, former.config, has_stock_rules=former.has_stock_rules)
     parse = parse_manager if arguments.kind == "manager" else parse_agent
-    faults = _argument_faults(home, arguments)
+    faults = _validate_arguments(home, arguments)
     try:
         config = parse(text, "the configuration that would be written").config
     except ConfigError as error:
         faults += error.faults
     if faults:
-        for each in faults:
-            print(each, file=sys.stderr)
+        for diagnostic in faults:
+            print(diagnostic, file=sys.stderr)
         return 1
-    about_password = _password_lines(home, arguments, config) if isinstance(config, ManagerConfig) else []
+    about_password = (
+        _set_up_enrollment_password(home, arguments, config) if isinstance(config, ManagerConfig) else []
+    )
     try:
-        _write(home, text, arguments)
+        _write_home(home, text, arguments)
     except (StoreError, OSError) as failure:
         print(f"ERROR: {failure}", file=sys.stderr)
         return 1
-    for line in [*_summary_lines(home, arguments), *about_password]:
+    for line in [*_format_summary(home, arguments), *about_password]:
         print(line)
-    return 0 if former is None else _take_former(home, former, Path(arguments.from_home))
+    return 0 if former is None else _import_former_manager(home, former, Path(arguments.from_home))
 
 
-def _refresh(home: Home) -> int:
+def _refresh_home(home: Home) -> int:
     """Write the files that belong to this version; return the exit status."""
     try:
         if load_kind(home.root) == "agent":
-            _lay_out(home, AGENT_FOLDERS, AGENT_TOOLS)
+            _create_folders_and_launchers(home, AGENT_FOLDERS, AGENT_TOOLS)
         else:
-            _lay_out(home, NODE_FOLDERS, NODE_TOOLS)
+            _create_folders_and_launchers(home, NODE_FOLDERS, NODE_TOOLS)
             _copy_ruleset(home)
     except (ConfigError, StoreError, OSError) as failure:
         print(f"ERROR: {failure}", file=sys.stderr)
@@ -276,10 +278,10 @@ def _refresh(home: Home) -> int:
     return 0
 
 
-def _take_former(home: Home, former: FormerManager, source: Path) -> int:
+def _import_former_manager(home: Home, former: FormerManager, source: Path) -> int:
     """Import files and agents of the former manager; the agents are registered at the node's first start."""
     try:
-        done = take_over(home.root, former.takeover, former.files)
+        done = import_files_and_agents(home.root, former.takeover, former.files)
     except (StoreError, NotRunning, Refused, ConfigError, OSError) as failure:
         print(f"ERROR: {failure}", file=sys.stderr)
         return 1
@@ -291,12 +293,12 @@ def _take_former(home: Home, former: FormerManager, source: Path) -> int:
     return status
 
 
-def _argument_faults(home: Home, arguments: argparse.Namespace) -> list[Diagnostic]:
+def _validate_arguments(home: Home, arguments: argparse.Namespace) -> list[Diagnostic]:
     """Return the errors of arguments that are not part of the configuration."""
     faults = []
     if os.path.lexists(home.conf) and not arguments.force:
-        found, expected = "exists already", "--force to overwrite it"
-        faults.append(Diagnostic(path=str(home.conf), line=0, found=found, expected=expected))
+        message, expected = "exists already", "--force to overwrite it"
+        faults.append(Diagnostic(path=str(home.conf), line=0, found=message, expected=expected))
     if arguments.kind == "manager" and arguments.identity and not Path(arguments.identity).is_file():
         expected = "a file that garrison cluster issue made"
         faults.append(Diagnostic(path=arguments.identity, line=0, found="no such file", expected=expected))
@@ -306,7 +308,7 @@ def _argument_faults(home: Home, arguments: argparse.Namespace) -> list[Diagnost
                 expected = "a port from 1 to 65535, or off"
                 faults.append(Diagnostic(path=option, line=0, found=repr(given), expected=expected))
     password = arguments.password
-    if password is not None and not _is_password(password):
+    if password is not None and not _is_valid_password(password):
         expected = "one line of 2 to 2000 characters"
         faults.append(Diagnostic(path="--password", line=0, found="not a password", expected=expected))
     return faults
@@ -316,11 +318,11 @@ def _is_port_or_off(text: str) -> bool:
     return text == "off" or (text.isascii() and text.isdigit() and 1 <= int(text) <= 65535)
 
 
-def _is_password(text: str) -> bool:
+def _is_valid_password(text: str) -> bool:
     return bool(text.strip()) and text.isprintable() and 2 <= len(text) <= 2000
 
 
-def _members(arguments: argparse.Namespace) -> tuple[str, ...]:
+def _get_member_addresses(arguments: argparse.Namespace) -> tuple[str, ...]:
     """Return the addresses of the engine members for the configuration."""
     nodes = tuple(node.strip() for node in arguments.nodes.split(",") if node.strip())
     if nodes or arguments.node_type != "master":
@@ -328,8 +330,8 @@ def _members(arguments: argparse.Namespace) -> tuple[str, ...]:
     return (arguments.advertise or (outward_address() if arguments.bind in EVERYWHERE else arguments.bind),)
 
 
-def _manager_text(arguments: argparse.Namespace, former: FormerConfig) -> str:
-    return template.manager_conf(
+def _render_manager_config(arguments: argparse.Namespace, former: FormerConfig) -> str:
+    return template.render_manager_conf(
         template.ManagerAnswers(
             node_name=arguments.node_name,
             node_type=arguments.node_type,
@@ -337,7 +339,7 @@ def _manager_text(arguments: argparse.Namespace, former: FormerConfig) -> str:
             bind=arguments.bind,
             advertised=arguments.advertise,
             cluster_name=arguments.cluster_name,
-            nodes=_members(arguments),
+            nodes=_get_member_addresses(arguments),
             port=arguments.port,
             engine_port=arguments.engine_port,
             agent_port=arguments.agent_port or former.agent_option("port", "1514"),
@@ -350,12 +352,12 @@ def _manager_text(arguments: argparse.Namespace, former: FormerConfig) -> str:
     )
 
 
-def _agent_text(arguments: argparse.Namespace) -> str:
-    return template.agent_conf(
+def _render_agent_config(arguments: argparse.Namespace) -> str:
+    return template.render_agent_conf(
         template.AgentAnswers(
-            servers=tuple(_server(word) for word in arguments.manager),
+            servers=tuple(_parse_server_address(word) for word in arguments.manager),
             name=arguments.name,
-            logs=_logs(arguments),
+            logs=_choose_agent_logs(arguments),
             groups=arguments.group,
             enroll_manager=arguments.enroll_manager,
             enroll_port=arguments.enroll_port,
@@ -370,7 +372,7 @@ def _agent_text(arguments: argparse.Namespace) -> str:
     )
 
 
-def _logs(arguments: argparse.Namespace) -> tuple[str, ...]:
+def _choose_agent_logs(arguments: argparse.Namespace) -> tuple[str, ...]:
     """Return the logs that the agent reads: the given ones, or the usual ones of this host."""
     if arguments.no_log:
         return ()
@@ -378,7 +380,7 @@ def _logs(arguments: argparse.Namespace) -> tuple[str, ...]:
     return named or default_logs(os.path.exists)
 
 
-def _server(word: str) -> template.ServerAnswer:
+def _parse_server_address(word: str) -> template.ServerAnswer:
     """Read `ADDRESS`, `ADDRESS:PORT`, or `[ADDRESS]:PORT` for IPv6. The parser of the configuration checks the values."""
     if word.startswith("[") and "]" in word:
         address, _, rest = word[1:].partition("]")
@@ -389,15 +391,17 @@ def _server(word: str) -> template.ServerAnswer:
     return template.ServerAnswer(address=word)
 
 
-def _write(home: Home, text: str, arguments: argparse.Namespace) -> None:
+def _write_home(home: Home, text: str, arguments: argparse.Namespace) -> None:
     is_node = arguments.kind == "manager"
-    _lay_out(home, NODE_FOLDERS if is_node else AGENT_FOLDERS, NODE_TOOLS if is_node else AGENT_TOOLS)
+    _create_folders_and_launchers(
+        home, NODE_FOLDERS if is_node else AGENT_FOLDERS, NODE_TOOLS if is_node else AGENT_TOOLS
+    )
     if is_node:
-        _write_new(home.shared / "default/agent.conf", AGENT_CONF_TEMPLATE.decode(), 0o660)
-        _write_new(home.ar_conf, encode_table(), 0o660)
+        _write_if_missing(home.shared / "default/agent.conf", AGENT_CONF_TEMPLATE.decode(), 0o660)
+        _write_if_missing(home.ar_conf, encode_table(), 0o660)
         _copy_ruleset(home)
         if arguments.api_port != "off":
-            _write_api(home, arguments)
+            _write_api_config(home, arguments)
         if arguments.identity:
             write_atomic(home.root / template.IDENTITY, Path(arguments.identity).read_bytes(), 0o600)
     if arguments.password is not None:
@@ -405,7 +409,9 @@ def _write(home: Home, text: str, arguments: argparse.Namespace) -> None:
     write_atomic(home.conf, text.encode(), 0o640)
 
 
-def _password_lines(home: Home, arguments: argparse.Namespace, config: ManagerConfig) -> list[str]:
+def _set_up_enrollment_password(
+    home: Home, arguments: argparse.Namespace, config: ManagerConfig
+) -> list[str]:
     """Return lines about the enrollment password. Creates one for a cluster with a single master, if none was given.
 
     Other nodes get the password from the master, so a password made here would be wrong there.
@@ -417,7 +423,7 @@ def _password_lines(home: Home, arguments: argparse.Namespace, config: ManagerCo
     if home.authd_pass.exists():
         return [f"Agents need the password in {home.authd_pass} to enroll."]
     if arguments.node_type == "master" and arguments.nodes in ("", arguments.bind):
-        arguments.password = make_password()
+        arguments.password = generate_password()
         kept = f"shown once, stored in {home.authd_pass}"
         return [f"Agents need this password to enroll: {arguments.password}   ({kept})"]
     return [
@@ -425,7 +431,7 @@ def _password_lines(home: Home, arguments: argparse.Namespace, config: ManagerCo
     ]
 
 
-def _write_api(home: Home, arguments: argparse.Namespace) -> None:
+def _write_api_config(home: Home, arguments: argparse.Namespace) -> None:
     """Write the API's configuration unless it exists."""
     _make_folder(home.root / "api/configuration")
     hosts = list(EVERYWHERE) if arguments.bind in EVERYWHERE else [arguments.bind]
@@ -436,19 +442,19 @@ def _write_api(home: Home, arguments: argparse.Namespace) -> None:
         has_console="yes" if has_console else "no",
         console_port=arguments.console_port if has_console else 8443,
     )
-    _write_new(home.root / "api/configuration/api.yaml", text, 0o640)
+    _write_if_missing(home.root / "api/configuration/api.yaml", text, 0o640)
 
 
-def _summary_lines(home: Home, arguments: argparse.Namespace) -> list[str]:
+def _format_summary(home: Home, arguments: argparse.Namespace) -> list[str]:
     """Return a summary and the next commands."""
     start = f"Start it with: {home.bin}/garrison-control start"
     if arguments.kind == "agent":
-        address = arguments.enroll_manager or _server(arguments.manager[0]).address
+        address = arguments.enroll_manager or _parse_server_address(arguments.manager[0]).address
         authority = f" -v {home.root / arguments.manager_ca}" if arguments.manager_ca else ""
         return [
             f"Created {home.root}: an agent of {', '.join(arguments.manager)}.",
             f"Configuration: {home.conf}",
-            f"Logs: {', '.join(_logs(arguments)) or 'those in the configuration of its groups'}",
+            f"Logs: {', '.join(_choose_agent_logs(arguments)) or 'those in the configuration of its groups'}",
             f"Get its key with: {home.bin}/agent-auth -m {address}{authority}   (or let the agent enroll by itself)",
             start,
         ]
@@ -459,7 +465,7 @@ def _summary_lines(home: Home, arguments: argparse.Namespace) -> list[str]:
         f"Tools: {home.bin}/ ({', '.join(NODE_TOOLS)})",
         start,
         f"Then show the cluster with: {home.bin}/cluster_control -l",
-        *_api_lines(home, arguments),
+        *_format_api_summary(home, arguments),
         "Other nodes need the same --key, --cluster-name, --nodes and --port, and their own --node-name.",
     ]
 
@@ -467,7 +473,7 @@ def _summary_lines(home: Home, arguments: argparse.Namespace) -> list[str]:
 FIRST_PASSWORDS = "api/configuration/security/first-passwords.txt"
 
 
-def _api_lines(home: Home, arguments: argparse.Namespace) -> list[str]:
+def _format_api_summary(home: Home, arguments: argparse.Namespace) -> list[str]:
     if arguments.api_port == "off":
         return []
     host = arguments.advertise or ("localhost" if arguments.bind in EVERYWHERE else arguments.bind)
@@ -482,7 +488,7 @@ def _api_lines(home: Home, arguments: argparse.Namespace) -> list[str]:
     ]
 
 
-def _lay_out(home: Home, folders: list[str], tools: dict[str, str]) -> None:
+def _create_folders_and_launchers(home: Home, folders: list[str], tools: dict[str, str]) -> None:
     _make_folder(home.root)
     for folder in folders:
         _make_folder(home.root / folder)
@@ -497,7 +503,7 @@ def _make_folder(folder: Path) -> None:
         folder.chmod(0o750)
 
 
-def _write_new(path: Path, text: str, mode: int) -> None:
+def _write_if_missing(path: Path, text: str, mode: int) -> None:
     """Write a file unless it exists, because operators change it later. --force does not overwrite it."""
     if not path.exists():
         write_atomic(path, text.encode(), mode)

@@ -46,7 +46,7 @@ def write_launchers(folder: Path, tools: dict[str, str]) -> None:
         write_atomic(folder / tool, launcher.encode(), 0o750)
 
 
-def mend_launchers(folder: Path) -> None:
+def repair_launchers(folder: Path) -> None:
     """Add `-P` to the launchers of earlier releases, which import modules from the caller's current folder.
 
     An upgrade with pip runs no `garrison init refresh`, so each start of a service calls this. A launcher keeps its

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from garrison.analysis.sigma.model import ConvertedRule
 from garrison.cli.sigma.set_files import SigmaSetFiles, read_rules
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, call_control_socket, find_home
 from garrison.cluster.rpc.nodes import ShowRole
 from garrison.config.home import Home
 from garrison.config.reader import load_manager
@@ -20,10 +20,10 @@ MAX_LISTED = 20
 """Listed rules of each kind of change."""
 
 
-def files_of(home: Path, name: str) -> SigmaSetFiles:
+def locate_set_files(home: Path, name: str) -> SigmaSetFiles:
     """Return the files of a node's set. Raises `ConfigError`, or `StoreError` if the node would not load them."""
     folder = Home(home).rules
-    if all(home / each.path != folder for each in load_manager(home).config.ruleset.rule_dirs):
+    if all(home / rule_dir.path != folder for rule_dir in load_manager(home).config.ruleset.rule_dirs):
         raise StoreError(
             str(folder), "the node does not load this folder: add it to <ruleset> as a <rule_dir>"
         )
@@ -33,7 +33,7 @@ def files_of(home: Path, name: str) -> SigmaSetFiles:
 def require_master(home: Path, *, is_quiet: bool = False) -> None:
     """Raise `StoreError` on a running node that is not the master, because it would put the former files back."""
     try:
-        role = ask(home, ShowRole())
+        role = call_control_socket(home, ShowRole())
     except NotRunning:
         if not is_quiet:
             print(
@@ -44,7 +44,7 @@ def require_master(home: Path, *, is_quiet: bool = False) -> None:
         raise StoreError(str(home), f"{role.node} is not the master: see `garrison cluster status`")
 
 
-def change_lines(old: Mapping[str, ConvertedRule], new: Mapping[str, ConvertedRule]) -> Iterator[str]:
+def format_set_changes(old: Mapping[str, ConvertedRule], new: Mapping[str, ConvertedRule]) -> Iterator[str]:
     """Yield the differences between two sets, the highest levels first, and then their numbers."""
     changes = {
         "added": [rule for uuid, rule in new.items() if uuid not in old],
@@ -61,10 +61,10 @@ def change_lines(old: Mapping[str, ConvertedRule], new: Mapping[str, ConvertedRu
     )
 
 
-def undo(options: argparse.Namespace) -> int:
+def undo_set_change(options: argparse.Namespace) -> int:
     """Exchange the set with its former version, so that a second call repeats the change; return 0."""
     home = find_home(options.home)
-    files = files_of(home, options.name)
+    files = locate_set_files(home, options.name)
     with files.locked():
         if not files.previous.exists():
             raise StoreError(str(files.path), "the set has no former version")
@@ -72,7 +72,7 @@ def undo(options: argparse.Namespace) -> int:
         if faults:
             raise RuleError(faults)
         require_master(home)
-        print(*change_lines(read_rules(files.path)[0], former), sep="\n")
+        print(*format_set_changes(read_rules(files.path)[0], former), sep="\n")
         files.replace(files.previous.read_bytes())
     print(f"The set {options.name} is as it was before its last change.")
     return 0

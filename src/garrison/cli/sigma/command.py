@@ -9,7 +9,7 @@ from pathlib import Path
 
 from garrison.analysis.sigma.model import LAST_ID
 from garrison.cli.rehearsal.job_client import read_period
-from garrison.cli.sigma.cluster_set import undo
+from garrison.cli.sigma.cluster_set import undo_set_change
 from garrison.cli.terminal.output import print_error
 from garrison.core.errors import GarrisonError
 from garrison.sigma.rule_ids import FIRST_ID
@@ -21,11 +21,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
     def add_command(name: str, text: str, default_set: str) -> argparse.ArgumentParser:
         command = kinds.add_parser(name, help=text, description=f"{text[:1].upper()}{text[1:]}.")
-        command.add_argument("--name", type=_name, default=default_set, help="the set (default: %(default)s)")
+        command.add_argument(
+            "--name", type=_parse_set_name, default=default_set, help="the set (default: %(default)s)"
+        )
         return command
 
     convert = add_command("convert", "convert Sigma rules and add them to a set in a folder", "local")
-    _add_conversion(convert)
+    _add_conversion_options(convert)
     convert.add_argument(
         "--out",
         type=Path,
@@ -35,14 +37,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     convert.add_argument("--quiet", action="store_true", help="print only refused rules")
     update = add_command("update", "replace a set of the cluster as a whole, after a rehearsal", "public")
-    _add_conversion(update)
+    _add_conversion_options(update)
     update.add_argument(
-        "--since", type=_time, default="7d", help="rehearse the events since then (default: %(default)s)"
+        "--since",
+        type=_parse_time_argument,
+        default="7d",
+        help="rehearse the events since then (default: %(default)s)",
     )
     guard = update.add_mutually_exclusive_group()
     guard.add_argument(
         "--max-alerts-per-day",
-        type=_count,
+        type=_parse_count,
         metavar="N",
         help="change no file if a rule gains alerts and raises more than N on one day",
     )
@@ -52,20 +57,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         command.add_argument("--home", help="home folder of the master (default: GARRISON_HOME)")
 
 
-def _add_conversion(parser: argparse.ArgumentParser) -> None:
+def _add_conversion_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "files", type=Path, nargs="+", metavar="PATH", help="files or folders with Sigma rules"
     )
     parser.add_argument(
         "--first-id",
-        type=_rule_id,
+        type=_parse_rule_id,
         metavar="N",
         default=FIRST_ID,
         help="lowest new rule id (default: %(default)s)",
     )
     parser.add_argument(
         "--decoder",
-        type=_name,
+        type=_parse_set_name,
         metavar="NAME",
         help="test the events of this decoder, whatever the log source",
     )
@@ -76,13 +81,13 @@ def _add_conversion(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--strict", action="store_true", help="change no file if a rule is refused")
 
 
-def _name(text: str) -> str:
+def _parse_set_name(text: str) -> str:
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}", text):
         raise argparse.ArgumentTypeError("expected up to 64 letters, digits and _.-, such as my-rules")
     return text
 
 
-def _time(text: str) -> str:
+def _parse_time_argument(text: str) -> str:
     try:
         read_period(text)
     except ValueError as error:
@@ -90,13 +95,13 @@ def _time(text: str) -> str:
     return text
 
 
-def _count(text: str) -> int:
+def _parse_count(text: str) -> int:
     if not text.isdecimal():
         raise argparse.ArgumentTypeError("expected a number from 0 on")
     return int(text)
 
 
-def _rule_id(text: str) -> int:
+def _parse_rule_id(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= LAST_ID:
         raise argparse.ArgumentTypeError(f"expected a number from 1 to {LAST_ID}")
     return int(text)
@@ -106,10 +111,10 @@ def run(options: argparse.Namespace) -> int:
     """Return the status of the subcommand; 2 if it could not do its work."""
     try:
         if options.kind == "undo":
-            return undo(options)
+            return undo_set_change(options)
         from garrison.cli.sigma import convert  # pySigma is an extra
 
-        return convert.add(options) if options.kind == "convert" else convert.update(options)
+        return convert.add_rules_to_set(options) if options.kind == "convert" else convert.update(options)
     except ModuleNotFoundError as error:
         print(
             f"ERROR: The conversion needs the library pySigma: docs/install.md says how to add it ({error})",

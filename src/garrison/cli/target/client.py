@@ -10,9 +10,15 @@ from urllib.parse import quote, urlencode
 
 from msgspec import Struct
 
-from garrison.cluster.control.client import CallApi, ToolRefusal, ask, checked_answer, exchange
+from garrison.cluster.control.client import (
+    CallApi,
+    ToolRefusal,
+    call_control_socket,
+    exchange,
+    validate_response,
+)
 from garrison.core.errors import Refused
-from garrison.core.rpc import TABLE, A, Document, Request, T, plain
+from garrison.core.rpc import TABLE, A, Document, Request, T, to_json_values
 
 CALL_WITHIN_S = 60.0
 """Time for one call of the API. A search may first wait for its turn."""
@@ -42,7 +48,7 @@ class ItemPage(Struct, Generic[T], frozen=True):
     failed_items: list[FailedItems]
 
 
-def request_target(path: str, query: QueryValues | None) -> str:
+def build_request_target(path: str, query: QueryValues | None) -> str:
     """Return path and query as a request line has them. Values that are None are left out."""
     given = {
         name: str(value).lower() if isinstance(value, bool) else value
@@ -52,9 +58,9 @@ def request_target(path: str, query: QueryValues | None) -> str:
     return quote(path, errors="replace") + (f"?{urlencode(given, errors='replace')}" if given else "")
 
 
-def refusal_of(answer: object) -> Refused:
+def parse_error_response(answer: object) -> Refused:
     """Return the error in the body of an answer."""
-    problem = checked_answer(answer, ApiProblem)
+    problem = validate_response(answer, ApiProblem)
     return Refused(problem.detail, problem.error)
 
 
@@ -79,10 +85,10 @@ class CommandTarget(ABC):
         kind: Any = None,
     ) -> Any:
         """Return `data` of the API's answer: as `kind` and without terminal codes, or else exactly as it came."""
-        status, answer = self._send(method, request_target(path, query), body)
+        status, answer = self._send(method, build_request_target(path, query), body)
         if status >= 300 or not isinstance(answer, dict):
-            raise refusal_of(answer)
-        return answer.get("data") if kind is None else checked_answer(answer.get("data"), kind)
+            raise parse_error_response(answer)
+        return answer.get("data") if kind is None else validate_response(answer.get("data"), kind)
 
 
 class LocalTarget(CommandTarget):
@@ -95,12 +101,15 @@ class LocalTarget(CommandTarget):
         return str(self.home)
 
     def ask(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
-        return ask(self.home, request, timeout_s=timeout_s)
+        return call_control_socket(self.home, request, timeout_s=timeout_s)
 
     def _send(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
         try:
             status, answer = exchange(
-                self.home, TABLE[CallApi].name, plain(CallApi(method, target, body)), timeout_s=CALL_WITHIN_S
+                self.home,
+                TABLE[CallApi].name,
+                to_json_values(CallApi(method, target, body)),
+                timeout_s=CALL_WITHIN_S,
             )
         except Refused as error:
             if error.message.startswith("unknown command"):

@@ -7,7 +7,7 @@ import os
 import sys
 from pathlib import Path
 
-from garrison.cli.target.options import cluster_url
+from garrison.cli.target.options import normalize_cluster_url
 from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cluster.control.client import print_json
 from garrison.cluster.control.context_store import ContextFile, ToolContext, load_contexts, save_contexts
@@ -25,15 +25,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add.add_argument("--ca-file", metavar="FILE", help="the API's certificate, or its CA")
     use = actions.add_parser("use", help="choose the current context")
     remove = actions.add_parser("remove", help="remove a context and its token")
-    for each in (add, use, remove):
-        each.add_argument("name", metavar="NAME", help="the name of the context")
+    for subparser in (add, use, remove):
+        subparser.add_argument("name", metavar="NAME", help="the name of the context")
 
 
 def run(options: argparse.Namespace) -> int:
     """List or change the contexts."""
     stored = load_contexts()
     if options.action == "list":
-        _print(stored, as_json=options.json)
+        _print_contexts(stored, as_json=options.json)
         return 0
     name = options.name
     if options.action == "add":
@@ -42,7 +42,7 @@ def run(options: argparse.Namespace) -> int:
                 f"the name '{name}' is empty or taken: choose another, or remove that context first"
             )
         stored.current = stored.current if stored.contexts else name
-        stored.contexts[name] = _new_context(options)
+        stored.contexts[name] = _build_context(options)
     else:
         stored.named(name)
         if options.action == "use":
@@ -58,25 +58,25 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _new_context(options: argparse.Namespace) -> ToolContext:
+def _build_context(options: argparse.Namespace) -> ToolContext:
     if options.cluster is not None:
         ca_file = str(Path(options.ca_file).resolve(strict=True)) if options.ca_file else ""
-        return ToolContext(cluster=cluster_url(options.cluster), ca_file=ca_file)
+        return ToolContext(cluster=normalize_cluster_url(options.cluster), ca_file=ca_file)
     home = Path(options.home).resolve()
     if not (home / "etc/ossec.conf").is_file():
         raise Refused(f"{home} is not a home folder, because it has no etc/ossec.conf")
     return ToolContext(home=str(home))
 
 
-def _print(stored: ContextFile, *, as_json: bool) -> None:
+def _print_contexts(stored: ContextFile, *, as_json: bool) -> None:
     rows = [
         {
             "name": name,
             "current": name == stored.current,
-            "node": each.cluster or each.home,
-            "user": each.user,
+            "node": context.cluster or context.home,
+            "user": context.user,
         }
-        for name, each in stored.contexts.items()
+        for name, context in stored.contexts.items()
     ]
     if as_json:
         print_json(rows)

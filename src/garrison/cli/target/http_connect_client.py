@@ -23,7 +23,7 @@ class _AllAddresses(httpcore2.SyncBackend):
             raise httpcore2.ConnectError(error) from error
 
 
-def http_client(**options: Any) -> httpx2.Client:
+def create_http_client(**options: Any) -> httpx2.Client:
     """An `httpx2.Client` with these options. httpx2 has no option for its network backend."""
     client = httpx2.Client(**options)
     for transport in (client._transport, *client._mounts.values()):

@@ -15,10 +15,16 @@ import jwt
 from msgspec import Struct
 from msgspec.structs import replace
 
-from garrison.cli.target.client import CALL_WITHIN_S, CommandTarget, QueryValues, refusal_of, request_target
-from garrison.cli.target.http_connect_client import http_client
+from garrison.cli.target.client import (
+    CALL_WITHIN_S,
+    CommandTarget,
+    QueryValues,
+    build_request_target,
+    parse_error_response,
+)
+from garrison.cli.target.http_connect_client import create_http_client
 from garrison.cli.target.operations import answer_through_api
-from garrison.cluster.control.client import MAX_ANSWER_BYTES, NotRunning, checked_answer
+from garrison.cluster.control.client import MAX_ANSWER_BYTES, NotRunning, validate_response
 from garrison.cluster.control.context_store import load_contexts, save_contexts
 from garrison.core.errors import PeerError, Refused, StoreError
 from garrison.core.rpc import A, Document, Request, answer_type, encode, parse
@@ -43,29 +49,29 @@ class RemoteTarget(CommandTarget):
             reason = "holds no certificate (PEM)" if isinstance(error, ssl.SSLError) else error.strerror
             raise StoreError(ca_file, str(reason)) from error
         self._url, self._context = url, context
-        self._use(token)
+        self._set_token(token)
 
     def __str__(self) -> str:
         return self._url
 
     def ask(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
-        return checked_answer(answer_through_api(self, request), answer_type(request))
+        return validate_response(answer_through_api(self, request), answer_type(request))
 
     def log_in(self, user: str, password: str) -> str:
         """Return a new token."""
         self._authorization = "Basic " + b64encode(f"{user}:{password}".encode(errors="replace")).decode()
         token: str = self.call("POST", LOG_IN, kind=IssuedToken).token
-        self._use(token)
+        self._set_token(token)
         return token
 
     def download(self, path: str, query: QueryValues) -> Iterator[bytes]:
         """Yield an answer of any length in pieces; `NotRunning` when it breaks off."""
-        with self._request("GET", request_target(path, query), None) as response:
+        with self._request("GET", build_request_target(path, query), None) as response:
             if response.status_code != 200:
-                raise refusal_of(self._json_of(response))
+                raise parse_error_response(self._read_json_body(response))
             yield from response.iter_raw()
 
-    def _use(self, token: str) -> None:
+    def _set_token(self, token: str) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._=-]*", token):
             raise Refused("the token has characters that no token has; copy it again")
         self._authorization = f"Bearer {token}"
@@ -75,13 +81,13 @@ class RemoteTarget(CommandTarget):
         except (jwt.InvalidTokenError, KeyError, TypeError, ValueError):
             self._renew_at = float("inf")  # the node judges such a token
 
-    def _renew(self) -> None:
+    def _renew_token(self) -> None:
         self._renew_at = float("inf")
         try:
             token = self.call("POST", RENEW, kind=IssuedToken).token
         except Refused:
             return  # the session has reached its greatest age; the present token is valid until its own end
-        self._use(token)
+        self._set_token(token)
         if self._context:
             stored = load_contexts()
             if (
@@ -94,15 +100,15 @@ class RemoteTarget(CommandTarget):
 
     def _send(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
         with self._request(method, target, body) as response:
-            return response.status_code, self._json_of(response)
+            return response.status_code, self._read_json_body(response)
 
     @contextmanager
     def _request(self, method: str, target: str, body: Document | None) -> Iterator[httpx2.Response]:
         if time.time() >= self._renew_at:
-            self._renew()
+            self._renew_token()
         try:
             with (
-                http_client(verify=self._tls, trust_env=False) as client,
+                create_http_client(verify=self._tls, trust_env=False) as client,
                 client.stream(
                     method,
                     self._url + target,
@@ -121,9 +127,9 @@ class RemoteTarget(CommandTarget):
                     )
                 yield response
         except (httpx2.HTTPError, httpx2.InvalidURL) as error:
-            raise NotRunning(f"{self._url}: {_reason(error)}") from error
+            raise NotRunning(f"{self._url}: {_describe_connection_error(error)}") from error
 
-    def _json_of(self, response: httpx2.Response) -> Any:
+    def _read_json_body(self, response: httpx2.Response) -> Any:
         content = bytearray()
         for piece in response.iter_raw():
             content += piece
@@ -137,7 +143,7 @@ class RemoteTarget(CommandTarget):
             ) from error
 
 
-def _reason(error: BaseException) -> str:
+def _describe_connection_error(error: BaseException) -> str:
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, ssl.SSLCertVerificationError):

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from garrison.cli.target.https_client import RemoteTarget
-from garrison.cli.target.options import add_target_options, chosen_ca_file, chosen_context
+from garrison.cli.target.options import add_target_options, chosen_ca_file, resolve_context
 from garrison.cluster.control.context_store import ToolContext, load_contexts, save_contexts
 from garrison.core.errors import Refused
 
@@ -24,12 +24,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Log in. A cluster without a context gets one, named after its address."""
-    name, context = chosen_context(options)
+    name, context = resolve_context(options)
     if not context.cluster:
         raise Refused("name a cluster with --cluster or --context; a node on this host needs no log-in")
     user, ca_file = options.user or context.user or "wazuh", chosen_ca_file(options, context)
     target = RemoteTarget(context.cluster, ca_file)
-    token = target.log_in(user, _password(f"Password of {user} at {target}: "))
+    token = target.log_in(user, _prompt_for_password(f"Password of {user} at {target}: "))
     name, stored = name or context.cluster.removeprefix("https://"), load_contexts()
     stored.current = stored.current if stored.contexts else name
     ca_file = ca_file and str(Path(ca_file).absolute())
@@ -41,7 +41,7 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _password(prompt: str) -> str:
+def _prompt_for_password(prompt: str) -> str:
     try:
         return getpass.getpass(prompt) if sys.stdin.isatty() else input().removesuffix("\r")
     except (EOFError, UnicodeDecodeError) as error:

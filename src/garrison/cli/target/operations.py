@@ -27,7 +27,7 @@ from garrison.cluster.rpc.failover import (
 )
 from garrison.cluster.rpc.status import ListChanges, ShowClusterStatus
 from garrison.core.errors import Refused
-from garrison.core.rpc import Document, Request, plain
+from garrison.core.rpc import Document, Request, to_json_values
 from garrison.history.rehearsal.orders import HuntTask, JobHeader, JobRequest, RehearsalTask
 from garrison.history.rehearsal.rpc import ListJobs, ShowJob
 from garrison.outputs.rpc import ResendDeadLetters, SendTestAlert
@@ -49,7 +49,9 @@ def answer_through_api(api: CommandTarget, request: Request[Any]) -> Any:
         case ListConfigVersions():
             return api.call("GET", "/x/v1/config/versions", kind=ItemPage).affected_items
         case ListTerms() | ShowDrain() | ShowRebalance():
-            return plain(_part_of(api.call("GET", "/x/v1/failover", kind=FailoverReport), request))
+            return to_json_values(
+                _extract_report_part(api.call("GET", "/x/v1/failover", kind=FailoverReport), request)
+            )
         case DrainNode(node, force):
             return api.call("PUT", f"/x/v1/nodes/{node}/drain", {"force": force})
         case UndrainNode(node):
@@ -72,15 +74,15 @@ def answer_through_api(api: CommandTarget, request: Request[Any]) -> Any:
     raise Refused("the API does not offer this command: run it on a node, with --home")
 
 
-def _part_of(report: FailoverReport, request: Request[Any]) -> object:
-    found: object = report.terms
+def _extract_report_part(report: FailoverReport, request: Request[Any]) -> object:
+    part: object = report.terms
     if isinstance(request, ShowRebalance):
-        found = report.balance and report.balance.progress
+        part = report.balance and report.balance.progress
     elif isinstance(request, ShowDrain):
-        found = next((each.progress for each in report.drains or () if each.node == request.node), None)
-    if found is None:
+        part = next((drain.progress for drain in report.drains or () if drain.node == request.node), None)
+    if part is None:
         raise Refused("; ".join(report.unknown.values()) or "the node reports no progress")
-    return found
+    return part
 
 
 def start_job(api: CommandTarget, request: JobRequest) -> JobHeader:

@@ -56,7 +56,7 @@ def take_outer_options(options: argparse.Namespace) -> None:
         raise Refused(f"garrison {options.command} works on the files of a node: run it there, with --home")
 
 
-def cluster_url(text: str) -> str:
+def normalize_cluster_url(text: str) -> str:
     """Return `https://HOST:PORT` for a URL, a host, or a host with its port. `Refused` for anything else."""
     try:
         parts = urlsplit(text if "://" in text else f"https://{text}")
@@ -71,24 +71,28 @@ def cluster_url(text: str) -> str:
     return f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
 
 
-def chosen_context(options: argparse.Namespace) -> tuple[str, ToolContext]:
+def resolve_context(options: argparse.Namespace) -> tuple[str, ToolContext]:
     """Return the name and the values of the chosen context. The name is empty for a node without a stored context."""
     if options.home:
         return "", ToolContext(home=options.home)
     if options.context:
         return options.context, load_contexts().named(options.context)
     if text := options.cluster or os.environ.get("GARRISON_CLUSTER"):
-        return _context_at(cluster_url(text))
+        return _find_context_by_url(normalize_cluster_url(text))
     if not os.environ.get("GARRISON_HOME") and (known := load_contexts()).current:
         return known.current, known.named(known.current)
     return "", ToolContext()
 
 
-def _context_at(url: str) -> tuple[str, ToolContext]:
+def _find_context_by_url(url: str) -> tuple[str, ToolContext]:
     """Return the context with this URL. The current one comes first, because another one may have more rights."""
     known = load_contexts()
-    found = [each for each in known.contexts.items() if each[1].cluster == url]
-    return max(found, key=lambda each: each[0] == known.current, default=("", ToolContext(cluster=url)))
+    matches = [named_context for named_context in known.contexts.items() if named_context[1].cluster == url]
+    return max(
+        matches,
+        key=lambda named_context: named_context[0] == known.current,
+        default=("", ToolContext(cluster=url)),
+    )
 
 
 def chosen_ca_file(options: argparse.Namespace, context: ToolContext) -> str:
@@ -98,14 +102,16 @@ def chosen_ca_file(options: argparse.Namespace, context: ToolContext) -> str:
 
 def find_target(options: argparse.Namespace) -> LocalTarget | RemoteTarget:
     """Return the chosen node. `Refused` for an unknown context, a wrong URL, or a cluster without a token."""
-    name, context = chosen_context(options)
+    name, context = resolve_context(options)
     if not context.cluster:
         return LocalTarget(find_home(context.home))
     from garrison.cli.target.https_client import RemoteTarget
 
     ca_file = chosen_ca_file(options, context)
     token, issuer = os.environ.get("GARRISON_TOKEN", "").strip(), os.environ.get("GARRISON_CLUSTER")
-    if token and (not issuer or cluster_url(issuer) == context.cluster):  # another cluster must not see it
+    if token and (
+        not issuer or normalize_cluster_url(issuer) == context.cluster
+    ):  # another cluster must not see it
         return RemoteTarget(context.cluster, ca_file, token)
     if not context.token:
         raise Refused(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from garrison.cli.subcommand import all_parsers
+from garrison.cli.subcommand import walk_parsers
 
 FOLDER_WORDS = {"home", "dir", "folder"}
 FILE_WORDS = {"file", "files", "path", "paths"}
@@ -24,7 +24,7 @@ def run(options: argparse.Namespace) -> int:
     """Print the script."""
     import shtab
 
-    for parser in all_parsers(options.root_parser):
+    for parser in walk_parsers(options.root_parser):
         for action in parser._actions:
             word = str(action.metavar or action.dest).lower()
             if action.nargs != 0 and (word in FOLDER_WORDS | FILE_WORDS or action.type is Path):

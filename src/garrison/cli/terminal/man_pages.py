@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from garrison.cli.subcommand import all_parsers, subcommands_of
+from garrison.cli.subcommand import list_subcommands, walk_parsers
 from garrison.core import version
 
 ENVIRONMENT = {
@@ -33,39 +33,46 @@ def run(options: argparse.Namespace) -> int:
     date = time.strftime("%Y-%m-%d", time.gmtime(int(epoch) if epoch.isdecimal() else None))
     options.folder.mkdir(parents=True, exist_ok=True)
     summaries = {options.root_parser: "run and manage a cluster of security-monitoring managers"}
-    for parser in all_parsers(options.root_parser):
-        summaries |= subcommands_of(parser)
-        lines = _page(parser, summaries[parser], date)
-        (options.folder / f"{_name(parser.prog)}.1").write_text("\n".join(lines) + "\n", "utf-8")
+    for parser in walk_parsers(options.root_parser):
+        summaries |= list_subcommands(parser)
+        lines = _render_page(parser, summaries[parser], date)
+        (options.folder / f"{_to_page_name(parser.prog)}.1").write_text("\n".join(lines) + "\n", "utf-8")
     print(f"{len(summaries)} pages are in {options.folder}")
     return 0
 
 
-def _page(parser: argparse.ArgumentParser, summary: str, date: str) -> Iterator[str]:
-    name, parent = _name(parser.prog), parser.prog.rpartition(" ")[0]
+def _render_page(parser: argparse.ArgumentParser, summary: str, date: str) -> Iterator[str]:
+    name, parent = _to_page_name(parser.prog), parser.prog.rpartition(" ")[0]
     yield f'.TH {name.upper()} 1 {date} "Garrison {version.GARRISON}" "Garrison Manual"'
-    yield from (".nh", ".ad l", ".SH NAME", _text(f"{name} - {summary}"))
+    yield from (".nh", ".ad l", ".SH NAME", _render_paragraph(f"{name} - {summary}"))
     yield from (
         ".SH SYNOPSIS",
-        f".B {_text(parser.prog)}",
-        _text(parser.format_usage().partition(parser.prog)[2]),
+        f".B {_render_paragraph(parser.prog)}",
+        _render_paragraph(parser.format_usage().partition(parser.prog)[2]),
     )
-    yield from (".SH DESCRIPTION", _text(parser.description or f"{summary[:1].upper()}{summary[1:]}."))
+    yield from (
+        ".SH DESCRIPTION",
+        _render_paragraph(parser.description or f"{summary[:1].upper()}{summary[1:]}."),
+    )
     if parser.epilog:
-        yield from (".PP", _text(parser.epilog))
-    if children := subcommands_of(parser):
+        yield from (".PP", _render_paragraph(parser.epilog))
+    if children := list_subcommands(parser):
         yield ".SH COMMANDS"
         for child, about in children.items():
-            yield from (".TP", f".BR {_text(_name(child.prog))} (1)", _text(about))
+            yield from (
+                ".TP",
+                f".BR {_render_paragraph(_to_page_name(child.prog))} (1)",
+                _render_paragraph(about),
+            )
     yield ".SH OPTIONS"
     for option, about in options_of(parser):
-        yield from _item(option, about)
+        yield from _render_definition(option, about)
     if parent:
-        yield from (".SH SEE ALSO", f".BR {_text(_name(parent))} (1)")
+        yield from (".SH SEE ALSO", f".BR {_render_paragraph(_to_page_name(parent))} (1)")
     else:
         yield ".SH ENVIRONMENT"
         for variable, about in ENVIRONMENT.items():
-            yield from _item(variable, about)
+            yield from _render_definition(variable, about)
 
 
 def options_of(parser: argparse.ArgumentParser) -> Iterator[tuple[str, str]]:
@@ -76,21 +83,21 @@ def options_of(parser: argparse.ArgumentParser) -> Iterator[tuple[str, str]]:
             yield formatter._format_action_invocation(action), formatter._expand_help(action)
 
 
-def _name(command: str) -> str:
+def _to_page_name(command: str) -> str:
     return command.replace(" ", "-")
 
 
-def _item(term: str, about: str) -> tuple[str, ...]:
-    return ".TP", rf"\fB{_escaped(term)}\fR", _text(about)
+def _render_definition(term: str, about: str) -> tuple[str, ...]:
+    return ".TP", rf"\fB{_escape_roff(term)}\fR", _render_paragraph(about)
 
 
-def _escaped(text: str) -> str:
+def _escape_roff(text: str) -> str:
     return text.translate({ord("\\"): r"\e", ord("-"): r"\-", ord("'"): r"\(aq", ord("~"): r"\(ti"})
 
 
-def _text(text: str) -> str:
+def _render_paragraph(text: str) -> str:
     """Return a paragraph as lines, none of which roff takes for a request."""
     lines = textwrap.wrap(
-        _escaped(" ".join(text.split())), 76, break_long_words=False, break_on_hyphens=False
+        _escape_roff(" ".join(text.split())), 76, break_long_words=False, break_on_hyphens=False
     )
     return "\n".join(rf"\&{line}" if line.startswith(".") else line for line in lines)

@@ -10,7 +10,7 @@ import signal
 import sys
 from collections.abc import Callable, Iterable, Sequence
 
-from garrison.core.errors import GarrisonError, error_text
+from garrison.core.errors import GarrisonError, format_error
 from garrison.core.log import printable
 
 MAX_CELL_CHARS = 160
@@ -25,7 +25,9 @@ def add_json_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print JSON")
 
 
-def table(header: Sequence[str], rows: Iterable[Sequence[object]], max_chars: int | None = None) -> str:
+def format_table(
+    header: Sequence[str], rows: Iterable[Sequence[object]], max_chars: int | None = None
+) -> str:
     """Return aligned columns. Cells lose their terminal codes; an empty cell or None becomes `-`.
 
     On a terminal that is too narrow, long cells take several lines. A pipe always gets one line for each row.
@@ -34,13 +36,16 @@ def table(header: Sequence[str], rows: Iterable[Sequence[object]], max_chars: in
     lines += [
         [printable("" if cell is None else str(cell), max_chars) or "-" for cell in row] for row in rows
     ]
-    widths = [max(map(_width, column)) for column in zip(*lines, strict=True)]
+    widths = [max(map(_measure_display_width, column)) for column in zip(*lines, strict=True)]
     if sys.stdout.isatty() and sum(widths) + GAP * (len(widths) - 1) > (
         columns := shutil.get_terminal_size().columns
     ):
-        return _folded_table(lines, columns)
+        return _format_wrapped_table(lines, columns)
     padded = (
-        "".join(cell + " " * (width - _width(cell) + GAP) for cell, width in zip(line, widths, strict=True))
+        "".join(
+            cell + " " * (width - _measure_display_width(cell) + GAP)
+            for cell, width in zip(line, widths, strict=True)
+        )
         for line in lines
     )
     return "\n".join(line.rstrip() for line in padded)
@@ -48,10 +53,10 @@ def table(header: Sequence[str], rows: Iterable[Sequence[object]], max_chars: in
 
 def print_table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
     """Print a `table` whose cells are cut at MAX_CELL_CHARS."""
-    print(table(header, rows, MAX_CELL_CHARS), flush=True)
+    print(format_table(header, rows, MAX_CELL_CHARS), flush=True)
 
 
-def _width(text: str) -> int:
+def _measure_display_width(text: str) -> int:
     """The cells that a terminal needs. `rich` is imported late, because most tables do without it."""
     if text.isascii():
         return len(text)
@@ -60,7 +65,7 @@ def _width(text: str) -> int:
     return cell_len(text)
 
 
-def _folded_table(lines: list[list[str]], columns: int) -> str:
+def _format_wrapped_table(lines: list[list[str]], columns: int) -> str:
     from rich.console import Console
     from rich.table import Table
     from rich.text import Text
@@ -79,7 +84,7 @@ def print_error(error: Exception) -> None:
     """Print the error to standard error. A closed pipe is raised again, because `run_tool` ends silently then."""
     if isinstance(error, BrokenPipeError):
         raise error
-    print("ERROR:", printable(error_text(error), None, keeps="\n\t"), file=sys.stderr)
+    print("ERROR:", printable(format_error(error), None, keeps="\n\t"), file=sys.stderr)
 
 
 def run_tool(tool: Callable[[], int]) -> int:

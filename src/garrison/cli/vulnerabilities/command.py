@@ -18,7 +18,7 @@ from garrison.cluster.control.client import print_json
 from garrison.core.clock import SystemClock
 from garrison.core.errors import PeerError, Refused
 from garrison.core.log import printable
-from garrison.core.rpc import Document, decode, plain
+from garrison.core.rpc import Document, decode, to_json_values
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.decisions import FindingDecision, Justification, to_openvex
 from garrison.vulnerabilities.reports import (
@@ -45,7 +45,7 @@ _PAGE = 5000
 # Findings as text for a terminal.
 
 
-def explanation_lines(host: str, found: CveExplanation) -> Iterator[str]:
+def format_explanation(host: str, found: CveExplanation) -> Iterator[str]:
     """Yield the chain from the installed packages to the verdict. Packages with the same chain share it."""
     risk = [
         found.severity,
@@ -56,26 +56,28 @@ def explanation_lines(host: str, found: CveExplanation) -> Iterator[str]:
     yield f"{found.cve} on {host}: {found.verdict}"
     if found.title:
         yield f"  about      {found.title}"
-    yield f"  risk       {', '.join(each for each in risk if each)}"
+    yield f"  risk       {', '.join(risk_factor for risk_factor in risk if risk_factor)}"
     yield f"  host       {found.release}" + (f", running kernel {found.kernel}" if found.kernel else "")
     yield f"  feed       built {found.feed_built:%Y-%m-%d %H:%M} UTC"
     chains = defaultdict(list)
-    for each in found.packages:
-        chains[tuple(_chain(each))].append(f"  installed  {each.package} {each.version}")
+    for package in found.packages:
+        chains[tuple(_format_evidence_chain(package))].append(
+            f"  installed  {package.package} {package.version}"
+        )
     for chain, packages in chains.items():
         yield from ("", *packages, *chain)
     if not chains:
         yield f"  verdict    {found.reason}"
 
 
-def _chain(package: ExplainedPackage) -> Iterator[str]:
+def _format_evidence_chain(package: ExplainedPackage) -> Iterator[str]:
     yield f"  source     {package.source} {package.source_version} of {package.release}"
-    for each in package.records:
+    for record in package.records:
         remarks = ", ".join(
-            filter(None, (each.channel, each.note, "" if each.decides else "does not decide"))
+            filter(None, (record.channel, record.note, "" if record.decides else "does not decide"))
         )
-        state = f"fixed in {each.fixed_version}" if each.fixed_version else each.state
-        yield f"  record     {each.record}: {state}" + (f" ({remarks})" if remarks else "")
+        state = f"fixed in {record.fixed_version}" if record.fixed_version else record.state
+        yield f"  record     {record.record}: {state}" + (f" ({remarks})" if remarks else "")
     yield f"  verdict    {package.verdict}: {package.reason}"
     if finding := package.finding:
         yield f"  since      {finding.since:%Y-%m-%d}" + (
@@ -94,22 +96,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         actions.add_parser("hosts", help="list hosts, the most exposed first"),
         actions.add_parser("updates", help="list the package updates that close the most findings"),
     ]
-    for each in lists:
-        _add_filters(each)
+    for subparser in lists:
+        _add_filters(subparser)
     explain = actions.add_parser("explain", help="show the whole chain behind a verdict")
     export = actions.add_parser("export", help="print a host's findings as CSV or CycloneDX")
-    for each in (explain, export):
-        each.add_argument("host", metavar="HOST", help=_HOST)
+    for subparser in (explain, export):
+        subparser.add_argument("host", metavar="HOST", help=_HOST)
     explain.add_argument("cve", metavar="CVE", type=str.upper, help="such as CVE-2024-6387")
     export.add_argument(
         "--format", choices=("csv", "cyclonedx"), default="csv", help="(default: %(default)s)"
     )
-    for each in (*lists, explain, export):
-        each.add_argument("--as-of", metavar="TIME", help="a past time, such as 2026-11-30 or 7d")
-        each.add_argument(
+    for subparser in (*lists, explain, export):
+        subparser.add_argument("--as-of", metavar="TIME", help="a past time, such as 2026-11-30 or 7d")
+        subparser.add_argument(
             "--knowledge", choices=("today", "then"), help="judge by today's feed (default) or by that time's"
         )
-    _add_decision(actions.add_parser("decide", help="close findings with a reason"))
+    _add_decision_options(actions.add_parser("decide", help="close findings with a reason"))
     one = actions.add_parser(
         "decisions", help="list, remove, export or import decisions"
     ).add_mutually_exclusive_group()
@@ -118,9 +120,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     one.add_argument(
         "--import", dest="file", type=Path, metavar="FILE", help="add the decisions of an OpenVEX file"
     )
-    for each in actions.choices.values():
-        add_json_option(each)
-        add_target_options(each)
+    for subparser in actions.choices.values():
+        add_json_option(subparser)
+        add_target_options(subparser)
     judge.add_arguments(actions.add_parser("judge", help="judge rows of package and CVE, without a node"))
 
 
@@ -136,7 +138,7 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--limit", type=int, default=50, metavar="N", help="rows (default: %(default)s)")
 
 
-def _add_decision(parser: argparse.ArgumentParser) -> None:
+def _add_decision_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("cve", metavar="CVE", type=str.upper, help="such as CVE-2024-6387")
     parser.add_argument("kind", choices=("accepted", "not-affected", "false"), help="the decision")
     parser.add_argument("--reason", required=True, help="one sentence for the journal")
@@ -155,25 +157,31 @@ def run(options: argparse.Namespace) -> int:
         return judge.run(options)
     target = find_target(options)
     if options.action == "decisions":
-        _decisions(target, options)
+        _run_decisions_command(target, options)
         return 0
     agent = None if options.host is None else agent_id_of(target, options.host)
     if options.action == "decide":
-        _decide(target, agent, options)
+        _submit_decision(target, agent, options)
         return 0
     if not target.call("GET", f"{ROOT}/feeds", kind=FeedStatus).built:
         raise Refused("The cluster has no feed. Run garrison feeds build, then garrison feeds import FILE.")
     time = {"as_of": options.as_of, "knowledge": options.knowledge, "wait_for_complete": True}
     if options.action == "explain":
-        found = target.call("GET", f"{ROOT}/hosts/{agent}/cves/{options.cve}", time, kind=CveExplanation)
-        _print(options, found, *explanation_lines(options.host, found))
+        explanation = target.call(
+            "GET", f"{ROOT}/hosts/{agent}/cves/{options.cve}", time, kind=CveExplanation
+        )
+        _print_json_or_lines(options, explanation, *format_explanation(options.host, explanation))
         return 0
     query = {**time, "agents_list": agent}
-    exposure = _tell_gaps(target, query, options.host) if agent and options.action != "hosts" else None
+    exposure = (
+        _fetch_host_and_print_gaps(target, query, options.host)
+        if agent and options.action != "hosts"
+        else None
+    )
     if options.action != "export" or exposure is None:
-        _list(target, query, options)
+        _list_findings(target, query, options)
         return 0
-    findings = _all_items(target, "/findings", {**query, "state": "all"}, ItemPage[HostFinding])
+    findings = _fetch_all_items(target, "/findings", {**query, "state": "all"}, ItemPage[HostFinding])
     if options.format == "csv" and not options.json:
         sys.stdout.write(exports.to_csv(findings).decode())
     else:
@@ -181,14 +189,14 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _print(options: argparse.Namespace, value: object, *lines: str) -> None:
+def _print_json_or_lines(options: argparse.Namespace, value: object, *lines: str) -> None:
     if options.json:
-        print_json(plain(value))
+        print_json(to_json_values(value))
     else:
         print(*(printable(line, None) for line in lines), sep="\n")
 
 
-def _tell_gaps(target: CommandTarget, query: QueryValues, host: str) -> HostExposure:
+def _fetch_host_and_print_gaps(target: CommandTarget, query: QueryValues, host: str) -> HostExposure:
     """Return the host, and print its parts without a verdict, so that an empty list does not look like a clean host."""
     page = target.call("GET", f"{ROOT}/hosts", query, kind=ItemPage[HostExposure])
     if not page.affected_items:
@@ -206,7 +214,7 @@ def _tell_gaps(target: CommandTarget, query: QueryValues, host: str) -> HostExpo
     return exposure
 
 
-def _all_items(target: CommandTarget, path: str, query: QueryValues, kind: object) -> list[Any]:
+def _fetch_all_items(target: CommandTarget, path: str, query: QueryValues, kind: object) -> list[Any]:
     items: list[Any] = []
     for offset in range(0, MAX_ITEMS, _PAGE):
         page = target.call("GET", ROOT + path, {**query, "offset": offset, "limit": _PAGE}, kind=kind)
@@ -216,19 +224,19 @@ def _all_items(target: CommandTarget, path: str, query: QueryValues, kind: objec
     return items
 
 
-def _table(path: str, items: list[Document], options: argparse.Namespace) -> None:
+def _print_items(path: str, items: list[Document], options: argparse.Namespace) -> None:
     if options.json:
         print_json(items)
         return
     columns = _COLUMNS[path].split()
     rows = (
-        [" ".join(cell) if isinstance(cell, list) else cell for cell in map(each.get, columns)]
-        for each in items
+        [" ".join(cell) if isinstance(cell, list) else cell for cell in map(row.get, columns)]
+        for row in items
     )
     print_table([name.replace("agent_name", "host").replace("_", " ") for name in columns], rows)
 
 
-def _list(target: CommandTarget, query: QueryValues, options: argparse.Namespace) -> None:
+def _list_findings(target: CommandTarget, query: QueryValues, options: argparse.Namespace) -> None:
     path = (
         f"/{options.action}"
         if options.action != "list"
@@ -241,34 +249,41 @@ def _list(target: CommandTarget, query: QueryValues, options: argparse.Namespace
         "exploited": options.exploited, "fixable": options.fixable, "state": options.state, "limit": options.limit,
     }  # fmt: skip
     page = target.call("GET", ROOT + path, {**query, **filters}, kind=ItemPage[Document])
-    _table(path, page.affected_items, options)
+    _print_items(path, page.affected_items, options)
     if page.total_affected_items > len(page.affected_items):
         print(f"{len(page.affected_items)} of {page.total_affected_items}; see --limit", file=sys.stderr)
 
 
-def _decide(target: CommandTarget, agent: str | None, options: argparse.Namespace) -> None:
+def _submit_decision(target: CommandTarget, agent: str | None, options: argparse.Namespace) -> None:
     given = {
         "cve": options.cve, "kind": options.kind.replace("-", "_"), "reason": options.reason, "until": options.until,
         "agent": agent, "group": options.group, "package": options.package, "justification": options.justification,
     }  # fmt: skip
     body = {name: value for name, value in given.items() if value is not None}
     made = target.call("POST", f"{ROOT}/decisions", body=body, kind=FindingDecision)
-    _print(options, made, f"Decision {made.id}: {made}")
+    _print_json_or_lines(options, made, f"Decision {made.id}: {made}")
 
 
-def _decisions(target: CommandTarget, options: argparse.Namespace) -> None:
+def _run_decisions_command(target: CommandTarget, options: argparse.Namespace) -> None:
     if options.remove:
         gone = target.call("DELETE", f"{ROOT}/decisions/{options.remove}", kind=FindingDecision)
-        _print(options, gone, f"Removed: {gone}")
+        _print_json_or_lines(options, gone, f"Removed: {gone}")
     elif options.file:
         try:
             document = decode(options.file.read_bytes(), Document)
         except PeerError as error:
             raise Refused(f"{options.file}: {error.reason}") from error
         done = target.call("POST", f"{ROOT}/openvex", body=document, kind=dict[str, int])
-        _print(options, done, f"Decisions added: {done['added']}. Statements left out: {done['left_out']}.")
+        _print_json_or_lines(
+            options, done, f"Decisions added: {done['added']}. Statements left out: {done['left_out']}."
+        )
     elif options.openvex:
-        now, decisions = SystemClock().now(), _all_items(target, "/decisions", {}, ItemPage[FindingDecision])
-        print_json(to_openvex([each for each in decisions if each.holds_at(now)], "Garrison", now))
+        now, decisions = (
+            SystemClock().now(),
+            _fetch_all_items(target, "/decisions", {}, ItemPage[FindingDecision]),
+        )
+        print_json(
+            to_openvex([decision for decision in decisions if decision.holds_at(now)], "Garrison", now)
+        )
     else:
-        _table("/decisions", _all_items(target, "/decisions", {}, ItemPage[Document]), options)
+        _print_items("/decisions", _fetch_all_items(target, "/decisions", {}, ItemPage[Document]), options)

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.serialization import (
 
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_table
-from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.control.client import add_home_option, call_control_socket, find_home, print_json
 from garrison.cluster.control.context_store import contexts_path
 from garrison.config.model import FeedsConfig
 from garrison.core.clock import SystemClock
@@ -26,7 +26,7 @@ from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import StoreError
 from garrison.core.files import make_folder, write_new
 from garrison.core.log import printable
-from garrison.core.rpc import plain
+from garrison.core.rpc import to_json_values
 from garrison.vulnerabilities.feed_policy import source_statuses
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import SOURCES, FeedError
@@ -67,37 +67,39 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--feeds", type=Path, metavar="FILE", help="show this file instead of the cluster's feed"
     )
     add_target_options(status)
-    for each in actions.choices.values():
-        add_json_option(each)
+    for subparser in actions.choices.values():
+        add_json_option(subparser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Return 0 after success. `status` returns 1 without a feed, for an old source, and for a failing fetch."""
     if options.action == "import":
-        _import(options)
+        _import_feed(options)
         return 0
     if options.action == "build":
-        _build(options)
-        _print_status(_status_of(options.out), options)
+        _build_feed_file(options)
+        _print_status(_read_feed_status(options.out), options)
         return 0
     if options.feeds:
-        status = _status_of(options.feeds)
+        status = _read_feed_status(options.feeds)
     else:
         status = find_target(options).call("GET", "/x/v1/vulnerabilities/feeds", kind=FeedStatus)
     _print_status(status, options)
-    return int(not status.built or bool(status.problems) or any(each.is_old for each in status.sources))
+    return int(not status.built or bool(status.problems) or any(source.is_old for source in status.sources))
 
 
-def _note(text: str) -> None:
+def _print_notice(text: str) -> None:
     print(printable(text, 500), file=sys.stderr)
 
 
-def _signing_key(path: Path) -> Ed25519PrivateKey:
+def _load_or_create_signing_key(path: Path) -> Ed25519PrivateKey:
     if not path.exists():
         make_folder(path.parent, 0o700)
         new = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
         if write_new(path, new, 0o600):
-            _note(f"Made the signing key {path}. Keep it: a cluster expects the same key for all feeds.")
+            _print_notice(
+                f"Made the signing key {path}. Keep it: a cluster expects the same key for all feeds."
+            )
     try:
         key = load_pem_private_key(path.read_bytes(), None)
     except (ValueError, TypeError, UnsupportedAlgorithm):
@@ -107,47 +109,49 @@ def _signing_key(path: Path) -> Ed25519PrivateKey:
     return key
 
 
-def _build(options: argparse.Namespace) -> None:
+def _build_feed_file(options: argparse.Namespace) -> None:
     from garrison.vulnerabilities.feeds.build_store import build_feed
 
     if options.out.is_dir() or not options.out.parent.is_dir():
         raise FeedError(f"--out {options.out} must name a file in an existing folder")
     try:
-        key = _signing_key(options.key or contexts_path().with_name("feeds.key"))
+        key = _load_or_create_signing_key(options.key or contexts_path().with_name("feeds.key"))
     except (StoreError, OSError) as error:
         if options.key:
             raise
-        _note(f"The feed gets a key that is not kept ({error}). Keep one with --key FILE.")
+        _print_notice(f"The feed gets a key that is not kept ({error}). Keep one with --key FILE.")
         key = Ed25519PrivateKey.generate()
     sources, folder = sorted(set(options.source or SOURCES)), options.folder or Path(f"{options.out}.sources")
     if not options.folder:
-        from garrison.cli.target.http_connect_client import http_client
+        from garrison.cli.target.http_connect_client import create_http_client
         from garrison.vulnerabilities.feeds.download_client import download_source
 
-        with http_client(follow_redirects=True) as client:
+        with create_http_client(follow_redirects=True) as client:
             for source in sources:
-                _note(f"Downloading {source} into {folder}")
+                _print_notice(f"Downloading {source} into {folder}")
                 download_source(client, source, folder)
-    build_feed(folder, options.out, key, SystemClock().now(), _note, sources)
+    build_feed(folder, options.out, key, SystemClock().now(), _print_notice, sources)
 
 
-def _import(options: argparse.Namespace) -> None:
+def _import_feed(options: argparse.Namespace) -> None:
     FeedFile(options.file)  # the node checks it again, but it does not know the file's name
     home, upload = find_home(options.home), SystemEntropy().bytes(8).hex()
     with options.file.open("rb") as file:
         for piece in iter(partial(file.read, PIECE_BYTES), b""):
-            ask(home, SendFeedChunk(upload, piece, file.tell() - len(piece)))
+            call_control_socket(home, SendFeedChunk(upload, piece, file.tell() - len(piece)))
     timeout_s = MAX_REQUEST_S + options.file.stat().st_size // SLOWEST_LINK_BYTES_PER_S
-    done = ask(home, ImportFeed(upload, options.signer, options.allow_older), timeout_s=timeout_s)
+    done = call_control_socket(
+        home, ImportFeed(upload, options.signer, options.allow_older), timeout_s=timeout_s
+    )
     if options.json:
-        print_json(plain(done))
+        print_json(to_json_values(done))
     else:
         state = "now has" if done.is_new else "already has"
         print(f"The cluster {state} the feed of {done.feed.summary.built:%Y-%m-%d %H:%M} UTC.")
         print(f"Trusted signer: {done.feed.signer}")
 
 
-def _status_of(path: Path) -> FeedStatus:
+def _read_feed_status(path: Path) -> FeedStatus:
     feed = FeedFile(path)
     sources = source_statuses(feed.summary, SystemClock().now(), FeedsConfig().max_age_s)
     return FeedStatus(feed.summary.built, None, feed.key, sources)
@@ -155,16 +159,16 @@ def _status_of(path: Path) -> FeedStatus:
 
 def _print_status(status: FeedStatus, options: argparse.Namespace) -> None:
     if options.json:
-        print_json(plain(status))
+        print_json(to_json_values(status))
         return
     if status.built:
         rows = [
-            (each.name, each.date, each.records, each.skipped, "OLD" if each.is_old else "ok")
-            for each in status.sources
+            (source.name, source.date, source.records, source.skipped, "OLD" if source.is_old else "ok")
+            for source in status.sources
         ]
         print_table(("source", "date", "records", "malformed", "age"), rows)
         print(f"Built: {status.built:%Y-%m-%d %H:%M} UTC\nSigner: {status.signer}")
     else:
         print("The cluster has no feed. Run garrison feeds build, then garrison feeds import FILE.")
     for problem in status.problems:
-        _note(problem)
+        _print_notice(problem)

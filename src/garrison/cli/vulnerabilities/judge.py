@@ -12,7 +12,7 @@ from garrison.core.errors import PeerError
 from garrison.core.log import printable
 from garrison.core.rpc import decode
 from garrison.vulnerabilities.feeds.file_store import FeedFile
-from garrison.vulnerabilities.verdicts.rows import PackageQuery, case_of
+from garrison.vulnerabilities.verdicts.rows import PackageQuery, make_package_case
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -35,7 +35,7 @@ def run(options: argparse.Namespace) -> int:
                 continue
             try:
                 row = decode(line, PackageQuery)
-                verdict, reason, _ = case_of(feed, row).verdict(row.cve.upper())
+                verdict, reason, _ = make_package_case(feed, row).verdict(row.cve.upper())
             except PeerError as error:
                 status, verdict, reason = 1, "no data", f"Line {number} cannot be judged: {error.reason}."
             if options.jsonl:

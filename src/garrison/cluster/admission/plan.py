@@ -70,23 +70,23 @@ class AdmissionLimits:
     engine_away_s: float = 0.0
 
 
-def reasons(
+def find_reasons_to_close(
     condition: NodeCondition, limits: AdmissionLimits, before: Collection[Reason]
 ) -> tuple[Reason, ...]:
     """Return the reasons that hold now. `before` are the reasons of the last check, because each ends at another
     limit."""
     held = (
-        (Reason.OUTPUTS, _outputs(condition, Reason.OUTPUTS in before)),
-        (Reason.DISK, _disk(condition, limits, Reason.DISK in before)),
-        (Reason.FULL, _full(condition, Reason.FULL in before)),
+        (Reason.OUTPUTS, _are_outputs_failing(condition, Reason.OUTPUTS in before)),
+        (Reason.DISK, _is_disk_low(condition, limits, Reason.DISK in before)),
+        (Reason.FULL, _is_full(condition, Reason.FULL in before)),
         (Reason.DRAINING, condition.is_draining),
-        (Reason.ENGINE, _engine(condition, limits)),
-        (Reason.CUT_OFF, _cut_off(condition)),
+        (Reason.ENGINE, _is_engine_down_too_long(condition, limits)),
+        (Reason.CUT_OFF, _is_cut_off(condition)),
     )
     return tuple(reason for reason, holds in held if holds)
 
 
-def _outputs(condition: NodeCondition, was_closed: bool) -> bool:
+def _are_outputs_failing(condition: NodeCondition, was_closed: bool) -> bool:
     if condition.outputs_fail_since is not None:
         return was_closed or condition.now - condition.outputs_fail_since >= FAULTY_AFTER_S
     worked_s = (
@@ -97,26 +97,26 @@ def _outputs(condition: NodeCondition, was_closed: bool) -> bool:
     return was_closed and worked_s < HEALTHY_AFTER_S
 
 
-def _disk(condition: NodeCondition, limits: AdmissionLimits, was_closed: bool) -> bool:
+def _is_disk_low(condition: NodeCondition, limits: AdmissionLimits, was_closed: bool) -> bool:
     if condition.free_bytes is None or not limits.low_disk_bytes:
         return False
     return condition.free_bytes < limits.low_disk_bytes * (REOPEN_DISK_FACTOR if was_closed else 1)
 
 
-def _full(condition: NodeCondition, was_closed: bool) -> bool:
+def _is_full(condition: NodeCondition, was_closed: bool) -> bool:
     if not condition.max_agents:
         return False
     free = condition.max_agents - condition.agents
     return free < max(1, condition.max_agents // REOPEN_FREE_SHARE) if was_closed else free <= 0
 
 
-def _engine(condition: NodeCondition, limits: AdmissionLimits) -> bool:
+def _is_engine_down_too_long(condition: NodeCondition, limits: AdmissionLimits) -> bool:
     if condition.engine_away_since is None or not limits.engine_away_s:
         return False
     return condition.now - condition.engine_away_since >= limits.engine_away_s
 
 
-def _cut_off(condition: NodeCondition) -> bool:
+def _is_cut_off(condition: NodeCondition) -> bool:
     if condition.engine_away_since is None or condition.lookup_failed_at is None:
         return False
     return condition.now - condition.lookup_failed_at < CUT_OFF_CLOSED_S

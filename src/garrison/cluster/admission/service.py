@@ -12,8 +12,8 @@ from garrison.cluster.admission.plan import (
     AdmissionLimits,
     NodeCondition,
     Reason,
+    find_reasons_to_close,
     may_close_for_lookup,
-    reasons,
 )
 from garrison.core.clock import Clock
 from garrison.core.tasks import Stop, every
@@ -95,17 +95,17 @@ class Admission:
     def update(self) -> None:
         """Open or close the node at once, by its present condition."""
         before = self._reasons
-        self._reasons = reasons(self._condition(), self._limits, before)
+        self._reasons = find_reasons_to_close(self._read_node_condition(), self._limits, before)
         for reason in self._reasons:
             if reason not in before:
-                self._close(reason)
+                self._close_to_agents(reason)
         for reason in before:
             if reason not in self._reasons:
                 self._server.take_agents(reason.value)
         if self._reasons != before:
             self._publish("; ".join(reason.value for reason in self._reasons))
 
-    def _close(self, reason: Reason) -> None:
+    def _close_to_agents(self, reason: Reason) -> None:
         if reason in KEEPS_ITS_AGENTS:
             self._server.refuse_new_agents(reason.value)
         else:
@@ -116,7 +116,7 @@ class Admission:
         self.is_draining = is_draining
         self.update()
 
-    def _condition(self) -> NodeCondition:
+    def _read_node_condition(self) -> NodeCondition:
         now = self._clock.monotonic()
         if self._outputs_work():
             self._outputs_fail_since = None

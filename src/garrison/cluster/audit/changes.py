@@ -79,7 +79,7 @@ class AuditEntry:
     about: Annotated[str, Meta(max_length=MAX_ABOUT)]
 
 
-def key_of(change: AuditEntry, end: bytes) -> str:
+def make_entry_key(change: AuditEntry, end: bytes) -> str:
     """Return the key of the entry; `end` separates changes of the same moment."""
     return f"{int(change.at * 1e6):017d}-{end.hex()}"
 
@@ -94,12 +94,12 @@ def decode_change(text: bytes) -> AuditEntry:
     return decode_record(text, AuditEntry)
 
 
-def surplus(keys: Iterable[str]) -> list[str]:
+def find_excess_keys(keys: Iterable[str]) -> list[str]:
     """Return the oldest keys beyond MAX_KEPT."""
     return sorted(keys)[:-MAX_KEPT]
 
 
-def of_agents(ids: Sequence[str], what: str = "") -> str:
+def describe_agent_change(ids: Sequence[str], what: str = "") -> str:
     """Return `agent 003: web`, or `agents 003, 004 and 35 more: web`."""
     shown = ", ".join(ids[:MAX_NAMED])
     if len(ids) > MAX_NAMED:

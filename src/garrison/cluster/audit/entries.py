@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from garrison.cluster.audit.changes import MAX_ABOUT, Kind, of_agents
+from garrison.cluster.audit.changes import MAX_ABOUT, Kind, describe_agent_change
 from garrison.cluster.members.plan import MemberPlan
 from garrison.cluster.rpc.agents import (
     BlockAddress,
@@ -51,71 +51,73 @@ ORDER_KINDS: dict[type[OrderToAgents], Kind] = {
 }
 
 
-def entry_of(request: Request[A], answer: A) -> tuple[Kind, str] | None:
+def describe_command(request: Request[A], answer: A) -> tuple[Kind, str] | None:
     """Return kind and text of the entry for a successful command; None when the command changed nothing."""
-    return _agent_entry(request, answer) or _cluster_entry(request, answer)
+    return _describe_agent_command(request, answer) or _describe_cluster_command(request, answer)
 
 
-def _agent_entry(request: object, answer: object) -> tuple[Kind, str] | None:
+def _describe_agent_command(request: object, answer: object) -> tuple[Kind, str] | None:
     match request, answer:
         case AddGroup(group), _:
-            return "group added", _shown(group)
+            return "group added", _sanitize_text(group)
         case RemoveGroup(group), _:
-            return "group removed", _shown(group)
+            return "group removed", _sanitize_text(group)
         case AssignGroup(agent, group), _:
-            return "group assigned", of_agents([agent], _shown(group))
+            return "group assigned", describe_agent_change([agent], _sanitize_text(group))
         case UnassignGroup(agent), UnassignedGroups(removed):
-            return "group unassigned", of_agents([agent], ", ".join(map(_shown, removed)))
+            return "group unassigned", describe_agent_change([agent], ", ".join(map(_sanitize_text, removed)))
         case ImportAgents(), ImportOutcome(added=added, regrouped=regrouped) if added or regrouped:
             return "agents taken over", f"{added} agents, groups of {regrouped} others"
         case RemoveAgent(agent, purge), _:
-            return "agent removed", of_agents([agent], "purged" if purge else "")
+            return "agent removed", describe_agent_change([agent], "purged" if purge else "")
         case OrderToAgents() as order, OrderOutcome(reached) if reached and type(order) in ORDER_KINDS:
-            return ORDER_KINDS[type(order)], of_agents(reached, response_of(order))
+            return ORDER_KINDS[type(order)], describe_agent_change(reached, describe_active_response(order))
     return None
 
 
-def _cluster_entry(request: object, answer: object) -> tuple[Kind, str] | None:
+def _describe_cluster_command(request: object, answer: object) -> tuple[Kind, str] | None:
     match request, answer:
         case PushConfig(message=message), PushOutcome(version, changed=True) if version:
-            return "configuration pushed", _joined([f"version {version}", _shown(message)])
+            return "configuration pushed", _join_description([f"version {version}", _sanitize_text(message)])
         case RollBackConfig(message=message), PushOutcome(version, changed=True) if version:
-            return "configuration rolled back", _joined([f"version {version}", _shown(message)])
+            return "configuration rolled back", _join_description(
+                [f"version {version}", _sanitize_text(message)]
+            )
         case ChangeMembers(), MemberPlan(before=before, after=after) if before != after:
-            return "members changed", _joined(["now", *map(_shown, after)])
+            return "members changed", _join_description(["now", *map(_sanitize_text, after)])
         case RecoverCluster(is_tried=False, accept_loss=is_accepted), RecoveryOutcome() as done:
             if used := dict.fromkeys(
-                _shown(name) for name in (done.agents_from, done.files_from, done.users_from) if name
+                _sanitize_text(name) for name in (done.agents_from, done.files_from, done.users_from) if name
             ):
                 return "cluster recovered", "the loss accepted" if is_accepted else f"from {', '.join(used)}"
         case ImportUsers(is_tried=False), ImportedUsers(users=count) if count:
             return "cluster recovered", f"{count} users from a backup"
         case DrainNode(node, force), DrainOutcome(was_drained=False):
-            return "node drained", _shown(node) + (" by force" if force else "")
+            return "node drained", _sanitize_text(node) + (" by force" if force else "")
         case UndrainNode(node), UndrainOutcome(was_drained=True):
-            return "node undrained", _shown(node)
+            return "node undrained", _sanitize_text(node)
         case DismissNode(node), _:
-            return "node dismissed", _shown(node)
+            return "node dismissed", _sanitize_text(node)
         case _, MasterChange(former, master) if former != master:
-            return "master changed", f"{_shown(master)} after {_shown(former)}"
+            return "master changed", f"{_sanitize_text(master)} after {_sanitize_text(former)}"
         case _, RebalancePreview(running=True, tolerance_percent=percent):
             return "agents rebalanced", f"to within {percent} %"
     return None
 
 
-def response_of(order: OrderToAgents) -> str:
+def describe_active_response(order: OrderToAgents) -> str:
     """Return the ordered response and its target, such as `firewall-drop 203.0.113.9`; empty for other orders."""
     match order:
         case BlockAddress(response, ip) | OrderResponse(response, alert={"data": {"srcip": str(ip)}}):
-            return f"{_shown(response)} {_shown(ip)}".strip()
+            return f"{_sanitize_text(response)} {_sanitize_text(ip)}".strip()
         case OrderResponse(response):
-            return _shown(response)
+            return _sanitize_text(response)
     return ""
 
 
-def _shown(text: str) -> str:
+def _sanitize_text(text: str) -> str:
     return printable(text, 100)
 
 
-def _joined(parts: Sequence[str]) -> str:
+def _join_description(parts: Sequence[str]) -> str:
     return ": ".join([parts[0], ", ".join(part for part in parts[1:] if part)]).removesuffix(": ")[:MAX_ABOUT]

@@ -10,8 +10,8 @@ from garrison.cluster.audit.changes import (
     AuditEntry,
     decode_change,
     encode_change,
-    key_of,
-    surplus,
+    find_excess_keys,
+    make_entry_key,
 )
 from garrison.coordination.link import ClusterLink
 from garrison.core.entropy import Entropy
@@ -30,7 +30,7 @@ class AuditLog:
 
     async def note(self, change: AuditEntry) -> bool:
         """Record the change. When that fails, write it to the log and return False, because the change itself stays."""
-        key, value = key_of(change, self._entropy.bytes(4)), encode_change(change)
+        key, value = make_entry_key(change, self._entropy.bytes(4)), encode_change(change)
         try:
             bucket = await self._link.bucket(BUCKET)
             try:
@@ -44,14 +44,14 @@ class AuditLog:
         except (CoordinationError, Refused) as error:
             log.error("Not in the journal (%s): %s: %s by %s", error, change.kind, change.about, change.who)
             return False
-        await self._forget()
+        await self._drop_oldest_entries()
         return True
 
-    async def _forget(self) -> None:
+    async def _drop_oldest_entries(self) -> None:
         try:
             bucket = await self._link.bucket(BUCKET)
             entries = {entry.key: entry.value for entry in await bucket.entries()}
-            for key in surplus(entries):
+            for key in find_excess_keys(entries):
                 log.info(
                     "The journal is full, so it drops its oldest change: %s", printable(entries[key], None)
                 )
@@ -61,10 +61,10 @@ class AuditLog:
 
     async def read(self) -> list[AuditEntry]:
         """Return the stored changes, the newest first."""
-        found = []
+        keyed_changes = []
         for entry in await (await self._link.bucket(BUCKET)).entries():
             try:
-                found.append((entry.key, decode_change(entry.value)))
+                keyed_changes.append((entry.key, decode_change(entry.value)))
             except PeerError as error:
                 log.debug("A change in the journal is ignored: %s", error.reason)
-        return [change for _, change in sorted(found, key=lambda pair: pair[0], reverse=True)]
+        return [change for _, change in sorted(keyed_changes, key=lambda pair: pair[0], reverse=True)]

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from garrison.cluster.balance.service import Balancer
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.control.connected_agents import ConnectedAgents
-from garrison.cluster.rpc.agents import agent_id
+from garrison.cluster.rpc.agents import normalize_agent_id
 from garrison.cluster.rpc.failover import (
     MovedAgents,
     MoveOwnAgents,
@@ -58,34 +58,38 @@ class BalanceCommands:
     async def _rebalance(self, request: Rebalance) -> RebalancePreview:
         self._deps.dispatcher.require_master()
         settings = self._balancer.configured(request.tolerance)
-        found = self._balancer.preview(settings)
-        if request.dry_run or found.balanced:
-            return found
-        if found.why_not is not None:
-            raise Refused(f"No agent is moved: {found.why_not}", 1000)
+        preview = self._balancer.preview(settings)
+        if request.dry_run or preview.balanced:
+            return preview
+        if preview.why_not is not None:
+            raise Refused(f"No agent is moved: {preview.why_not}", 1000)
         self._balancer.start(settings)
-        return replace(found, running=True)
+        return replace(preview, running=True)
 
     @handler
-    async def _progress(self, request: ShowRebalance) -> RebalanceProgress:
+    async def _show_progress(self, request: ShowRebalance) -> RebalanceProgress:
         self._deps.dispatcher.require_master()
         return replace(self._balancer.progress(), master=self._deps.link.node_name)
 
     @handler
-    async def _move(self, request: MoveOwnAgents) -> MovedAgents:
-        ids = [agent_id(each) for each in request.ids]
-        return MovedAgents(await move(self._deps.agents, ids, request.refused_for_s))
+    async def _move_agents(self, request: MoveOwnAgents) -> MovedAgents:
+        ids = [normalize_agent_id(identity) for identity in request.ids]
+        return MovedAgents(await move_local_agents(self._deps.agents, ids, request.refused_for_s))
 
 
-async def move(agents: ConnectedAgents | None, ids: Sequence[str], refused_for_s: float) -> list[str]:
+async def move_local_agents(
+    agents: ConnectedAgents | None, ids: Sequence[str], refused_for_s: float
+) -> list[str]:
     """Ask the connected ones of these agents to leave, and refuse all of them for a while; return the ids of those."""
     if agents is None:
         return []
-    times = await asyncio.gather(*(_refusal_s(agents, identity, refused_for_s) for identity in ids))
+    times = await asyncio.gather(
+        *(_choose_refusal_duration_s(agents, identity, refused_for_s) for identity in ids)
+    )
     return [identity for identity, time_s in zip(ids, times, strict=True) if agents.move(identity, time_s)]
 
 
-async def _refusal_s(agents: ConnectedAgents, identity: str, max_s: float) -> float:
+async def _choose_refusal_duration_s(agents: ConnectedAgents, identity: str, max_s: float) -> float:
     """Return how long to refuse the agent: `max_s`, unless it tells that it has one server.
 
     That server is a balancer or this node. An agent that came back twice will keep coming back, so it is let in at its
@@ -102,11 +106,11 @@ async def _refusal_s(agents: ConnectedAgents, identity: str, max_s: float) -> fl
     return min(max_s, 1.5 * servers[0].retry_interval) if len(servers) == 1 else max_s
 
 
-async def order_move(
+async def move_agents_off_node(
     link: ClusterLink, agents: ConnectedAgents | None, node: str, ids: Sequence[str], refused_for_s: float
 ) -> Collection[str]:
     """Ask agents of any node to leave; return those that were connected. `agents` is this node's own server."""
     if node == link.node_name:
-        return await move(agents, ids, refused_for_s)
+        return await move_local_agents(agents, ids, refused_for_s)
     answer = await call_node(link, node, MoveOwnAgents(ids, round(refused_for_s)))
-    return [each for each in answer.moved if each in ids]
+    return [identity for identity in answer.moved if identity in ids]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from garrison.cluster.balance.rate import Rate, shown_rate
+from garrison.cluster.balance.rate import Rate, round_rate
 from garrison.coordination.presence import Presence
 from garrison.core.clock import Clock
 from garrison.core.tasks import Stop, every
@@ -43,5 +43,5 @@ class LoadReport:
         self._presence.change(
             agents=agents,
             most_agents=self._max_agents(),
-            events_per_s=shown_rate(rate),
+            events_per_s=round_rate(rate),
         )

@@ -64,39 +64,39 @@ def loads(nodes: Sequence[NodeInfo]) -> dict[str, float]:
     }
 
 
-def spread(found: Mapping[str, float]) -> float:
+def compute_load_spread(found: Mapping[str, float]) -> float:
     """Return the difference between the heaviest and the lightest node, in agents."""
     return max(found.values()) - min(found.values()) if found else 0.0
 
 
-def unevenness(found: Mapping[str, float]) -> float:
+def compute_unevenness(found: Mapping[str, float]) -> float:
     """Return the sum of the squared distances from the mean. Every move from a heavier to a lighter node reduces it."""
     mean = sum(found.values()) / len(found) if found else 0.0
     return sum((load - mean) ** 2 for load in found.values())
 
 
-def is_within(found: Mapping[str, float], tolerance: float) -> bool:
+def is_within_tolerance(found: Mapping[str, float], tolerance: float) -> bool:
     """Return True when every load is within the tolerance around the mean, or when no move could improve it."""
     if len(found) < 2:
         return True
     mean = sum(found.values()) / len(found)
     width = mean * tolerance + _SLACK
-    return spread(found) < 2 or all(abs(load - mean) <= width for load in found.values())
+    return compute_load_spread(found) < 2 or all(abs(load - mean) <= width for load in found.values())
 
 
-def plan(
+def plan_moves(
     nodes: Sequence[NodeInfo], candidates: Mapping[str, Sequence[str]], settings: BalanceSettings
 ) -> BalancePlan:
     """Return the moves for now. `candidates` has the agents that may move, by node, the preferred ones first."""
-    found = loads(nodes)
-    if is_within(found, settings.tolerance):
-        return BalancePlan(moves=(), loads=found, is_balanced=True)
-    counts = _counts(nodes, candidates, found, settings)
+    node_loads = loads(nodes)
+    if is_within_tolerance(node_loads, settings.tolerance):
+        return BalancePlan(moves=(), loads=node_loads, is_balanced=True)
+    counts = _count_agents_to_move(nodes, candidates, node_loads, settings)
     moves = [Move(agent, name) for name, count in counts.items() for agent in candidates[name][:count]]
-    return BalancePlan(moves=tuple(moves), loads=found, is_balanced=False)
+    return BalancePlan(moves=tuple(moves), loads=node_loads, is_balanced=False)
 
 
-def _counts(
+def _count_agents_to_move(
     nodes: Sequence[NodeInfo],
     candidates: Mapping[str, Sequence[str]],
     found: Mapping[str, float],
@@ -110,7 +110,7 @@ def _counts(
     }
     counts: dict[str, int] = {}
     for _ in range(settings.batch):
-        if is_within(now, settings.tolerance / 2):
+        if is_within_tolerance(now, settings.tolerance / 2):
             break
         giving = [name for name in weight if counts.get(name, 0) < len(candidates.get(name, ()))]
         taking = [name for name in now if room[name] > 0 and name not in counts]

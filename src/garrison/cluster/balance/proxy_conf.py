@@ -67,7 +67,7 @@ class BalancerOptions:
     folder: Path = Path("/var/run")
 
 
-def _checked(nodes: Sequence[BalancedNode], how: BalancerOptions) -> list[BalancedNode]:
+def _validate_nodes(nodes: Sequence[BalancedNode], how: BalancerOptions) -> list[BalancedNode]:
     """Return the nodes by name; `Refused` when a value cannot stand in a configuration file."""
     if not nodes:
         raise Refused("no node is alive: there is nothing to balance")
@@ -102,14 +102,14 @@ def _is_plain_host(text: str) -> bool:
     return is_host(text) and "%" not in text
 
 
-def _at(address: str, port: int) -> str:
+def _format_host_port(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
-def nginx_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
+def render_nginx_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
     """Return a complete `nginx.conf` for `nginx -c FILE`."""
-    members = _checked(nodes, how)
-    agents = "\n".join(_nginx_server(node, node.agent_port, node.closed) for node in members)
+    members = _validate_nodes(nodes, how)
+    agents = "\n".join(_render_nginx_server(node, node.agent_port, node.closed) for node in members)
     load = f"load_module {STREAM_MODULE};\n" if how.load_module else ""
     return f"""\
 # nginx in front of a Garrison cluster: {len(members)} nodes. Made by: garrison balancer-config nginx
@@ -130,24 +130,24 @@ stream {{
     upstream garrison_agents {{
         # all workers share the turn and the failures
         zone garrison_agents 256k;
-{_nginx_method(how)}
+{_render_nginx_balancing_method(how)}
 {agents}
     }}
 
     server {{
-        {_nginx_listen(how, how.agent_port)};
+        {_render_nginx_listen(how, how.agent_port)};
         proxy_pass garrison_agents;
         proxy_connect_timeout 2s;
         # longer than any pause between two signs of life of an agent
         proxy_timeout 1h;
         proxy_socket_keepalive on;
         proxy_next_upstream on;
-{_nginx_proxy(how)}    }}
-{_nginx_udp(members, how)}{_nginx_enrollment(members, how)}}}
+{_render_nginx_proxy_protocol(how)}    }}
+{_render_nginx_udp(members, how)}{_render_nginx_enrollment(members, how)}}}
 """
 
 
-def _nginx_method(how: BalancerOptions) -> str:
+def _render_nginx_balancing_method(how: BalancerOptions) -> str:
     if how.hash_by_client:
         return (
             "        # Each address always gets the same node. nginx has no health check, so a frozen node keeps its\n"
@@ -157,45 +157,45 @@ def _nginx_method(how: BalancerOptions) -> str:
     return "        # The nodes take turns. Do not add least_conn: a broken node has the fewest connections."
 
 
-def _nginx_listen(how: BalancerOptions, port: int, options: str = "") -> str:
-    return f"listen {_at(how.bind, port)}{options}{' ipv6only=off' if how.bind == '::' else ''}"
+def _render_nginx_listen(how: BalancerOptions, port: int, options: str = "") -> str:
+    return f"listen {_format_host_port(how.bind, port)}{options}{' ipv6only=off' if how.bind == '::' else ''}"
 
 
-def _nginx_proxy(how: BalancerOptions) -> str:
+def _render_nginx_proxy_protocol(how: BalancerOptions) -> str:
     return "        proxy_protocol on;\n" if how.send_proxy else ""
 
 
-def _nginx_udp(nodes: list[BalancedNode], how: BalancerOptions) -> str:
+def _render_nginx_udp(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     listening = [node for node in nodes if node.takes_udp]
     if not listening:
         return ""
     servers = "\n".join(
-        _nginx_server(node, node.agent_port, node.closed, left_out_s=60) for node in listening
+        _render_nginx_server(node, node.agent_port, node.closed, left_out_s=60) for node in listening
     )
     return f"""
     # Agents over UDP: one session for each source port. An agent takes a new port when it connects again.
     # nginx counts a closed port only when its session ends; the node is then left out for 60 seconds.
     upstream garrison_agents_udp {{
         zone garrison_agents_udp 256k;
-{_nginx_method(how)}
+{_render_nginx_balancing_method(how)}
 {servers}
     }}
 
     server {{
         # reuseport keeps all datagrams of an agent in one worker, and so at one node
-        {_nginx_listen(how, how.agent_port, " udp reuseport")};
+        {_render_nginx_listen(how, how.agent_port, " udp reuseport")};
         proxy_pass garrison_agents_udp;
         # must be longer than the agents' <notify_time>, which is 20 seconds by default
         proxy_timeout 30s;
-{_nginx_proxy(how)}    }}
+{_render_nginx_proxy_protocol(how)}    }}
 """
 
 
-def _nginx_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
+def _render_nginx_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     enrolling = [node for node in nodes if node.can_enroll]
     if not enrolling:
         return "\n    # Enrollment: no node offers it.\n"
-    servers = "\n".join(_nginx_server(node, node.enroll_port) for node in enrolling)
+    servers = "\n".join(_render_nginx_server(node, node.enroll_port) for node in enrolling)
     return f"""
     # Enrollment: short TLS connections, passed through as they are.
     upstream garrison_enrollment {{
@@ -204,23 +204,23 @@ def _nginx_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     }}
 
     server {{
-        {_nginx_listen(how, how.enroll_port)};
+        {_render_nginx_listen(how, how.enroll_port)};
         proxy_pass garrison_enrollment;
         proxy_connect_timeout 2s;
         proxy_timeout 30s;
         proxy_next_upstream on;
-{_nginx_proxy(how)}    }}
+{_render_nginx_proxy_protocol(how)}    }}
 """
 
 
-def _nginx_server(node: BalancedNode, port: int, closed: str = "", left_out_s: int = 5) -> str:
+def _render_nginx_server(node: BalancedNode, port: int, closed: str = "", left_out_s: int = 5) -> str:
     why = closed or node.note
     mark, summary = " down" if closed else "", f", {printable(why)}" if why else ""
-    server = f"server {_at(node.address, port)} max_fails=1 fail_timeout={left_out_s}s{mark};"
-    return f"        {_comment_sign(node)}{server}  # {node.name}{summary}"
+    server = f"server {_format_host_port(node.address, port)} max_fails=1 fail_timeout={left_out_s}s{mark};"
+    return f"        {_get_comment_prefix(node)}{server}  # {node.name}{summary}"
 
 
-def _comment_sign(node: BalancedNode) -> str:
+def _get_comment_prefix(node: BalancedNode) -> str:
     """Return a comment sign for a node that is down and has a host name.
 
     The name may not resolve while the node is down, and a balancer does not start with such a name.
@@ -228,13 +228,15 @@ def _comment_sign(node: BalancedNode) -> str:
     return "# " if node.is_down and not is_address(node.address) else ""
 
 
-def haproxy_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
+def render_haproxy_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
     """Return a complete `haproxy.cfg` for `haproxy -f FILE`."""
-    members = _checked(nodes, how)
-    ids = _server_ids(members)
+    members = _validate_nodes(nodes, how)
+    ids = _assign_server_ids(members)
     agents = "\n".join(_haproxy_agent_server(node, ids[node.name], how) for node in members)
     backups = "".join(
-        _haproxy_backup(node, ids[node.name] + MAX_SERVER_ID, how) for node in members if node.answers_checks
+        _render_haproxy_backup(node, ids[node.name] + MAX_SERVER_ID, how)
+        for node in members
+        if node.answers_checks
     )
     if backups:
         backups = f"    # While all nodes are cut off, they still serve the agents that they know.\n{backups}"
@@ -261,7 +263,7 @@ defaults
 # The checks ask the enrollment port, because a drained or full node closes the agents' port and keeps its agents.
 # A node that misses three pings loses its connections. A node that answers the weight 0% only gets no new ones.
 listen garrison_agents
-    {_haproxy_bind(how, how.agent_port)}
+    {_render_haproxy_bind(how, how.agent_port)}
     balance {method}
     option allbackups
     option clitcpka
@@ -272,10 +274,10 @@ listen garrison_agents
     tcp-check send-binary {health_check.FRAMED_PING.hex()}  # the framed ping
     tcp-check expect binary {health_check.FRAMED_PONG.hex()}
 {agents}
-{backups}{_haproxy_enrollment(members, how)}"""
+{backups}{_render_haproxy_enrollment(members, how)}"""
 
 
-def _server_ids(nodes: list[BalancedNode]) -> dict[str, int]:
+def _assign_server_ids(nodes: list[BalancedNode]) -> dict[str, int]:
     """Return an id for each node that follows from its name, because HAProxy's hash uses the ids."""
     ids: dict[str, int] = {}
     for node in nodes:
@@ -286,8 +288,8 @@ def _server_ids(nodes: list[BalancedNode]) -> dict[str, int]:
     return ids
 
 
-def _haproxy_bind(how: BalancerOptions, port: int) -> str:
-    return f"bind {_at(how.bind, port)}{' v4v6' if how.bind == '::' else ''}"
+def _render_haproxy_bind(how: BalancerOptions, port: int) -> str:
+    return f"bind {_format_host_port(how.bind, port)}{' v4v6' if how.bind == '::' else ''}"
 
 
 def _haproxy_agent_server(node: BalancedNode, server_id: int, how: BalancerOptions) -> str:
@@ -296,21 +298,23 @@ def _haproxy_agent_server(node: BalancedNode, server_id: int, how: BalancerOptio
     if node.answers_checks:
         weight = _haproxy_weight_check(node, health_check.AGENTS_WEIGHT)
         options += f" port {node.enroll_port} on-marked-down shutdown-sessions {weight}"
-    return _haproxy_server(node, node.name, node.agent_port, options, how) + _haproxy_mark(node, node.closed)
+    return _render_haproxy_server(
+        node, node.name, node.agent_port, options, how
+    ) + _render_haproxy_maintenance(node, node.closed)
 
 
-def _haproxy_backup(node: BalancedNode, server_id: int, how: BalancerOptions) -> str:
+def _render_haproxy_backup(node: BalancedNode, server_id: int, how: BalancerOptions) -> str:
     """Return the second line of a node. Its connections outlast the outage, so they must end with the node too."""
     weight = _haproxy_weight_check(node, health_check.BACKUP_WEIGHT)
     options = f"id {server_id} backup track {node.name} on-marked-down shutdown-sessions {weight}"
-    return _haproxy_server(node, f"{node.name}:backup", node.agent_port, options, how) + "\n"
+    return _render_haproxy_server(node, f"{node.name}:backup", node.agent_port, options, how) + "\n"
 
 
 def _haproxy_weight_check(node: BalancedNode, request: bytes) -> str:
     return f'agent-check agent-port {node.enroll_port} agent-send "{request.decode().strip()}\\n"'
 
 
-def _haproxy_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
+def _render_haproxy_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     enrolling = [node for node in nodes if node.can_enroll]
     if not enrolling:
         return "\n# Enrollment: no node offers it.\n"
@@ -318,7 +322,7 @@ def _haproxy_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     return f"""
 # Enrollment: short TLS connections, passed through as they are.
 listen garrison_enrollment
-    {_haproxy_bind(how, how.enroll_port)}
+    {_render_haproxy_bind(how, how.enroll_port)}
     balance roundrobin
     timeout client 30s
     timeout server 30s
@@ -332,15 +336,19 @@ def _haproxy_enrollment_server(node: BalancedNode, how: BalancerOptions) -> str:
         options = (
             f"track garrison_agents/{node.name} {_haproxy_weight_check(node, health_check.ENROLLMENT_WEIGHT)}"
         )
-    return _haproxy_server(node, node.name, node.enroll_port, options, how) + _haproxy_mark(node)
+    return _render_haproxy_server(
+        node, node.name, node.enroll_port, options, how
+    ) + _render_haproxy_maintenance(node)
 
 
-def _haproxy_server(node: BalancedNode, name: str, port: int, options: str, how: BalancerOptions) -> str:
+def _render_haproxy_server(
+    node: BalancedNode, name: str, port: int, options: str, how: BalancerOptions
+) -> str:
     proxy = " send-proxy-v2" if how.send_proxy else ""
-    return f"    {_comment_sign(node)}server {name} {_at(node.address, port)} {options}{proxy}"
+    return f"    {_get_comment_prefix(node)}server {name} {_format_host_port(node.address, port)} {options}{proxy}"
 
 
-def _haproxy_mark(node: BalancedNode, closed: str = "") -> str:
+def _render_haproxy_maintenance(node: BalancedNode, closed: str = "") -> str:
     """Return the option for a server in maintenance. `set server garrison_agents/NAME state ready` ends it without a
     reload."""
     if closed:

@@ -37,6 +37,6 @@ class Rate:
         return self._events / self._agents * agents if self._agents >= 0.1 and agents else self._events
 
 
-def shown_rate(rate: float) -> float:
+def round_rate(rate: float) -> float:
     """Return the rate with two significant digits, so that small changes do not update the node list."""
     return round(rate, 1 - math.floor(math.log10(rate))) if rate >= 0.1 else 0.0

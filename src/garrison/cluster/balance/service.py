@@ -8,7 +8,15 @@ from dataclasses import dataclass, replace
 
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance import state as batches
-from garrison.cluster.balance.plan import BalancePlan, BalanceSettings, Move, loads, plan, spread, unevenness
+from garrison.cluster.balance.plan import (
+    BalancePlan,
+    BalanceSettings,
+    Move,
+    compute_load_spread,
+    compute_unevenness,
+    loads,
+    plan_moves,
+)
 from garrison.cluster.balance.state import (
     PASSED_ON_FOR_S,
     REFUSED_FOR_S,
@@ -74,13 +82,13 @@ class Balancer:
         self._requested: BalanceSettings | None = None
         self._outcome = ""
         self._last_outcome = ""
-        deps.lease.on_change(self._elected)
+        deps.lease.on_change(self._on_master_elected)
 
     def _initial_state(self) -> BalanceState:
         interval_s = float(self._config.interval_s)
         return BalanceState(pause_s=interval_s, next_at=self._clock.monotonic() + interval_s)
 
-    def _elected(self, holder: str | None) -> None:
+    def _on_master_elected(self, holder: str | None) -> None:
         self._elected_at = self._clock.monotonic()
 
     async def run(self, stop: Stop) -> None:
@@ -90,7 +98,7 @@ class Balancer:
     async def check(self) -> None:
         """Check the nodes once, and move at most one batch."""
         now = self._clock.monotonic()
-        self._note_nodes(now)
+        self._track_live_nodes(now)
         if not self._deps.lease.is_held():
             self._requested, self._state = None, self._initial_state()
             return
@@ -120,17 +128,22 @@ class Balancer:
     def _track_batch(self, now: float) -> None:
         batch = self._state.batch
         assert batch is not None
-        places = {agent: place for agent in batch.left if (place := self._place_of(agent)) is not None}
-        self._state = batches.tracked(self._state, places, now)
-        if not batches.is_over(self._state, now):
+        places = {agent: place for agent in batch.left if (place := self._find_placement(agent)) is not None}
+        self._state = batches.track_batch(self._state, places, now)
+        if not batches.is_batch_over(self._state, now):
             return
         batch = self._state.batch
         assert batch is not None
-        found, was_first = loads(self._nodes()), not self._state.has_landed
-        self._state = batches.evaluated(self._state, unevenness(found), float(self._config.interval_s), now)
+        node_loads, was_first = loads(self._list_serving_nodes()), not self._state.has_landed
+        self._state = batches.evaluate_batch(
+            self._state, compute_unevenness(node_loads), float(self._config.interval_s), now
+        )
         summary = f"{batch.landed} went to another node, {batch.returned} could not"
         log.info(
-            "Balancing: of %d agents %s; the nodes lie %.0f agents apart", batch.size, summary, spread(found)
+            "Balancing: of %d agents %s; the nodes lie %.0f agents apart",
+            batch.size,
+            summary,
+            compute_load_spread(node_loads),
         )
         if was_first and batch.returned:
             self._finish(f"no more agents are moved: {batch.last_failure}")
@@ -144,17 +157,17 @@ class Balancer:
             self._state = replace(self._state, next_at=now + RETRY_AFTER_S)
 
     async def _plan_batch(self, settings: BalanceSettings, now: float) -> None:
-        why = batches.blocker(self.health())
+        why = batches.find_move_blocker(self.health())
         if why is not None:
             self._pause(now, f"no agent is moved: {why}")
             return
-        made = self._plan(settings, now)
+        made = self._build_plan(settings, now)
         if made.is_balanced:
             self._pause(now, "balanced")
         elif not made.moves:
             self._pause(now, "the agents that are left cannot be moved now")
         else:
-            await self._order_batch(
+            await self._start_batch(
                 made if self._state.has_landed else replace(made, moves=made.moves[:1]), now
             )
 
@@ -169,22 +182,26 @@ class Balancer:
             log.info("Balancing: %s", outcome)
             self._last_outcome = outcome
 
-    async def _order_batch(self, made: BalancePlan, now: float) -> None:
+    async def _start_batch(self, made: BalancePlan, now: float) -> None:
         places = {
-            move.agent: place for move in made.moves if (place := self._place_of(move.agent)) is not None
+            move.agent: place
+            for move in made.moves
+            if (place := self._find_placement(move.agent)) is not None
         }
         givers = sorted({move.node for move in made.moves})
         for node in givers:  # before any agent is on its way
-            await self._order(node, [move.agent for move in made.moves if move.node != node], PASSED_ON_FOR_S)
+            await self._request_moves(
+                node, [move.agent for move in made.moves if move.node != node], PASSED_ON_FOR_S
+            )
         moved: list[Move] = []
         for node in givers:
             agents = [move.agent for move in made.moves if move.node == node]
-            gone = await self._order(node, agents, REFUSED_FOR_S)
+            gone = await self._request_moves(node, agents, REFUSED_FOR_S)
             moved += [Move(agent, node) for agent in agents if agent in gone]
         self._last_outcome = ""
-        self._state = batches.started(self._state, moved, places, unevenness(made.loads), now)
+        self._state = batches.start_batch(self._state, moved, places, compute_unevenness(made.loads), now)
 
-    async def _order(self, node: str, agents: Sequence[str], refused_for_s: float) -> Collection[str]:
+    async def _request_moves(self, node: str, agents: Sequence[str], refused_for_s: float) -> Collection[str]:
         try:
             return await self._deps.order(node, agents, refused_for_s) if agents else ()
         except (CoordinationError, Refused) as error:
@@ -193,12 +210,12 @@ class Balancer:
 
     # -- the cluster ----------------------------------------------------------------------------------------------
 
-    def _note_nodes(self, now: float) -> None:
+    def _track_live_nodes(self, now: float) -> None:
         for node_info in self._deps.presence.nodes():
             self._seen[node_info.name] = now
         for name in [name for name, at in self._seen.items() if now - at >= batches.AWAY_FOR_S]:
             del self._seen[name]
-        if batches.cluster_trouble(self.health()) is not None:
+        if batches.find_cluster_problem(self.health()) is not None:
             self._trouble_at = now
 
     def health(self) -> Health:
@@ -219,38 +236,39 @@ class Balancer:
                 for node_info in node_infos
                 if node_info.closed not in ("", Reason.FULL.value)
             },
-            takers=len(self._nodes()),
+            takers=len(self._list_serving_nodes()),
             healthy_for_s=self._clock.monotonic() - self._trouble_at,
         )
 
-    def _nodes(self) -> list[NodeInfo]:
-        found = [node_info for node_info in self._deps.presence.nodes() if node_info.serves_agents]
-        return sorted(found, key=lambda node: node.name)
+    def _list_serving_nodes(self) -> list[NodeInfo]:
+        serving_nodes = [node_info for node_info in self._deps.presence.nodes() if node_info.serves_agents]
+        return sorted(serving_nodes, key=lambda node: node.name)
 
-    def _place_of(self, agent: str) -> AgentPlacement | None:
+    def _find_placement(self, agent: str) -> AgentPlacement | None:
         status = self._deps.status_table.get(agent)
         return AgentPlacement(status.node, status.session) if status is not None and status.is_live else None
 
-    def _plan(self, settings: BalanceSettings, now: float) -> BalancePlan:
+    def _build_plan(self, settings: BalanceSettings, now: float) -> BalancePlan:
         by_node: dict[str, list[AgentStatus]] = {}
         for status in self._deps.status_table.all():
             if status.state == "active" and batches.may_move(self._state, status.id, now):
                 by_node.setdefault(status.node, []).append(status)
         candidates = {
-            node: [status.id for status in sorted(found, key=_preference)] for node, found in by_node.items()
+            node: [status.id for status in sorted(statuses, key=_move_priority_key)]
+            for node, statuses in by_node.items()
         }
-        return plan(self._nodes(), candidates, settings)
+        return plan_moves(self._list_serving_nodes(), candidates, settings)
 
     # -- reports ------------------------------------------------------------------------------------------------------
 
     def preview(self, settings: BalanceSettings) -> RebalancePreview:
         """Return the plan for now, without moving agents."""
-        made = self._plan(settings, self._clock.monotonic())
+        made = self._build_plan(settings, self._clock.monotonic())
         return RebalancePreview(
             balanced=made.is_balanced,
             tolerance_percent=round(settings.tolerance * 100),
-            nodes=[share_of(node, made) for node in self._nodes()],
-            why_not=batches.blocker(self.health()),
+            nodes=[build_planned_share(node, made) for node in self._list_serving_nodes()],
+            why_not=batches.find_move_blocker(self.health()),
             automatic=self._config.enabled,
             pinned=len(self._state.pinned),
         )
@@ -267,13 +285,13 @@ class Balancer:
         )
 
 
-def share_of(node: NodeInfo, made: BalancePlan) -> PlannedShare:
+def build_planned_share(node: NodeInfo, made: BalancePlan) -> PlannedShare:
     """Return a node's part of the plan for tools."""
     gives = sum(move.node == node.name for move in made.moves)
     return PlannedShare(node.agents, node.events_per_s, round(made.loads[node.name], 1), node.name, gives)
 
 
-def _preference(status: AgentStatus) -> tuple[bool, float, str]:
+def _move_priority_key(status: AgentStatus) -> tuple[bool, float, str]:
     """Sort agents that can reconnect on request first. Among them, the latest come first, because they arrived while
     another node was down."""
     version = (status.version or "").removeprefix("Wazuh ")

@@ -63,10 +63,10 @@ class Health:
     closed: Mapping[str, str] = field(default_factory=dict)
     takers: int = 0
     healthy_for_s: float = 1e9
-    """Time since `cluster_trouble` last returned a reason."""
+    """Time since `find_cluster_problem` last returned a reason."""
 
 
-def cluster_trouble(health: Health) -> str | None:
+def find_cluster_problem(health: Health) -> str | None:
     """Return the present fault of the cluster that forbids moves, or None."""
     if not health.has_quorum:
         return "this node has lost the majority of the cluster"
@@ -82,9 +82,9 @@ def cluster_trouble(health: Health) -> str | None:
     return None
 
 
-def blocker(health: Health) -> str | None:
+def find_move_blocker(health: Health) -> str | None:
     """Return why no agent may move now; None when agents may move."""
-    if (wrong := cluster_trouble(health)) is not None:
+    if (wrong := find_cluster_problem(health)) is not None:
         return wrong
     if health.healthy_for_s < STEADY_AFTER_TROUBLE_S:
         left_s = STEADY_AFTER_TROUBLE_S - health.healthy_for_s
@@ -135,7 +135,7 @@ class BalanceState:
     """True once an agent has reached another node. Until then, a batch has one agent."""
 
 
-def started(
+def start_batch(
     state: BalanceState,
     moves: Sequence[Move],
     places: Mapping[str, AgentPlacement],
@@ -147,10 +147,10 @@ def started(
     cooling = {agent: until for agent, until in state.cooling.items() if until > now and agent not in left}
     cooling |= dict.fromkeys(left, now + COOLDOWN_S)
     batch = MoveBatch(left=left, size=len(left), began_at=now, uneven=uneven, seen_at=now)
-    return replace(state, batch=batch, cooling=_bounded(cooling))
+    return replace(state, batch=batch, cooling=_keep_newest_entries(cooling))
 
 
-def tracked(state: BalanceState, places: Mapping[str, AgentPlacement], now: float) -> BalanceState:
+def track_batch(state: BalanceState, places: Mapping[str, AgentPlacement], now: float) -> BalanceState:
     """Return the state after a check of where the agents of the batch are."""
     batch = state.batch
     if batch is None:
@@ -185,16 +185,16 @@ def tracked(state: BalanceState, places: Mapping[str, AgentPlacement], now: floa
         last_failure=failure,
         seen_at=now,
     )
-    return replace(state, batch=after, pinned=_bounded(pinned), moved=state.moved + landed)
+    return replace(state, batch=after, pinned=_keep_newest_entries(pinned), moved=state.moved + landed)
 
 
-def is_over(state: BalanceState, now: float) -> bool:
+def is_batch_over(state: BalanceState, now: float) -> bool:
     """Return True when the batch has ended and the node list shows its result."""
     batch = state.batch
     return batch is not None and not batch.left and now - batch.seen_at >= EVALUATED_AFTER_S
 
 
-def evaluated(state: BalanceState, uneven: float, interval_s: float, now: float) -> BalanceState:
+def evaluate_batch(state: BalanceState, uneven: float, interval_s: float, now: float) -> BalanceState:
     """Return the state after the batch, with a longer pause when it did not help."""
     assert state.batch is not None
     if state.batch.landed > 0 and (not state.has_landed or uneven < state.batch.uneven - 0.5):
@@ -217,7 +217,7 @@ def may_move(state: BalanceState, agent: str, now: float) -> bool:
     return state.cooling.get(agent, now) <= now and state.pinned.get(agent, now) <= now
 
 
-def _bounded(table: dict[str, float]) -> dict[str, float]:
+def _keep_newest_entries(table: dict[str, float]) -> dict[str, float]:
     """Return the newest entries, at most MAX_REMEMBERED."""
     excess = len(table) - MAX_REMEMBERED
     return table if excess <= 0 else dict(list(table.items())[excess:])

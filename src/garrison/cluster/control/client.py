@@ -33,9 +33,9 @@ from garrison.core.rpc import (
     convert,
     decode,
     encode,
-    plain,
     rpc,
     text_limit,
+    to_json_values,
 )
 from garrison.core.unix_path import short_socket_path
 
@@ -93,16 +93,16 @@ def find_home(argument: str | None = None) -> Path:
     return next(filter(Path.is_dir, PACKAGED_HOMES), Path.cwd())
 
 
-def ask(home: Path, request: Request[A], *, timeout_s: float = 20.0) -> A:
+def call_control_socket(home: Path, request: Request[A], *, timeout_s: float = 20.0) -> A:
     """Return the node's answer. `Refused` has the code and message of an error; `NotRunning` means no answer."""
-    data = exchange(home, TABLE[type(request)].name, plain(request), timeout_s=timeout_s)
-    return checked_answer(data, answer_type(request))
+    data = exchange(home, TABLE[type(request)].name, to_json_values(request), timeout_s=timeout_s)
+    return validate_response(data, answer_type(request))
 
 
-def checked_answer(data: object, kind: type[A]) -> A:
+def validate_response(data: object, kind: type[A]) -> A:
     """Return plain data as `kind`, without terminal codes; `Refused` when it does not fit."""
     try:
-        answer: A = _shown(convert(data, kind))
+        answer: A = _strip_terminal_codes(convert(data, kind))
     except PeerError as error:
         raise Refused(f"the node sent an invalid answer: {error.reason}", 1000) from error
     return answer
@@ -123,11 +123,11 @@ def exchange(
     except TimeoutError as error:
         raise Refused(f"the node did not answer within {timeout_s:g} s", 3021) from error
     except OSError as error:
-        raise NotRunning(_why_silent(home, error)) from error
-    return _data_of(answer)
+        raise NotRunning(_explain_connection_error(home, error)) from error
+    return _decode_response_data(answer)
 
 
-def _why_silent(home: Path, error: OSError) -> str:
+def _explain_connection_error(home: Path, error: OSError) -> str:
     if isinstance(error, PermissionError):
         return f"{home / SOCKET}: {error.strerror}: ask as the user of the node, or as root"
     if not (home / "etc/ossec.conf").exists():
@@ -146,29 +146,35 @@ def _read_line(link: socket.socket) -> bytes:
     return b"".join(parts)
 
 
-def _data_of(answer: bytes) -> Any:
+def _decode_response_data(answer: bytes) -> Any:
     try:
         reply = decode(answer, ToolReply)
     except PeerError as error:
         raise NotRunning("the node closed the connection without an answer") from error
     if reply.error is not None:
-        raise Refused(_shown(reply.error.message), reply.error.code)
+        raise Refused(_strip_terminal_codes(reply.error.message), reply.error.code)
     return reply.data
 
 
-def _shown(value: Any) -> Any:
+def _strip_terminal_codes(value: Any) -> Any:
     """Return the answer without terminal codes. Agents and other nodes wrote parts of its texts, and tools print
     them."""
     if isinstance(value, str):
         return printable(value, None, keeps="\n\t")
     if isinstance(value, list | tuple):
-        return type(value)(map(_shown, value))
+        return type(value)(map(_strip_terminal_codes, value))
     if isinstance(value, Struct):
-        return type(value)(**{name: _shown(each) for name, each in asdict(value).items()})
+        return type(value)(**{name: _strip_terminal_codes(member) for name, member in asdict(value).items()})
     if is_dataclass(type(value)):
-        return replace(value, **{each.name: _shown(getattr(value, each.name)) for each in fields(value)})
+        return replace(
+            value,
+            **{
+                member_field.name: _strip_terminal_codes(getattr(value, member_field.name))
+                for member_field in fields(value)
+            },
+        )
     if isinstance(value, dict):
-        return {_shown(name): _shown(each) for name, each in value.items()}
+        return {_strip_terminal_codes(name): _strip_terminal_codes(member) for name, member in value.items()}
     return value
 
 
@@ -179,4 +185,4 @@ def add_home_option(parser: argparse.ArgumentParser) -> None:
 
 def print_json(answer: object) -> None:
     """Print an answer for the option `--json`."""
-    print(json.dumps(plain(answer), indent=2))
+    print(json.dumps(to_json_values(answer), indent=2))

@@ -55,12 +55,12 @@ def load_contexts() -> ContextFile:
     if not os.access(path, os.F_OK, effective_ids=True):
         return ContextFile()
     try:
-        found = decode(path.read_bytes(), ContextFile)
+        contexts = decode(path.read_bytes(), ContextFile)
     except PeerError as error:
         raise StoreError(str(path), f"{error.reason}; correct or delete the file") from error
-    if found.format > FORMAT:
-        raise StoreError(str(path), f"has format {found.format}, which needs a newer release of Garrison")
-    return found
+    if contexts.format > FORMAT:
+        raise StoreError(str(path), f"has format {contexts.format}, which needs a newer release of Garrison")
+    return contexts
 
 
 def save_contexts(contexts: ContextFile) -> None:

@@ -10,7 +10,7 @@ import logging
 from collections.abc import Iterable, Sequence
 
 from garrison.cluster.control.connected_agents import ConnectedAgents
-from garrison.cluster.rpc.agents import MAX_IN_A_CALL, SendToOwnAgents, SentToAgents, agent_id
+from garrison.cluster.rpc.agents import MAX_IN_A_CALL, SendToOwnAgents, SentToAgents, normalize_agent_id
 from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import call_node
 from garrison.core.batches import batched
@@ -42,12 +42,14 @@ class Delivery:
             status = self._status_table.get(identity)
             if status is not None and status.is_live and status.node:
                 by_node.setdefault(status.node, []).append(identity)
-        sent = await asyncio.gather(*(self._send_at(node, ids, message) for node, ids in by_node.items()))
+        sent = await asyncio.gather(
+            *(self._send_through_node(node, ids, message) for node, ids in by_node.items())
+        )
         return set().union(*sent)
 
-    async def _send_at(self, node: str, identities: Sequence[str], message: bytes) -> set[str]:
+    async def _send_through_node(self, node: str, identities: Sequence[str], message: bytes) -> set[str]:
         if node == self._link.node_name:
-            return await self._send_here(identities, message)
+            return await self._send_locally(identities, message)
         reached: set[str] = set()
         for some in batched(identities, MAX_IN_A_CALL):
             try:
@@ -58,7 +60,7 @@ class Delivery:
                 return reached
         return reached
 
-    async def _send_here(self, identities: Iterable[str], message: bytes) -> set[str]:
+    async def _send_locally(self, identities: Iterable[str], message: bytes) -> set[str]:
         if self._agents is None:
             return set()
         agents, sent = self._agents, set[str]()
@@ -72,4 +74,8 @@ class Delivery:
         message = request.message.encode("latin-1", "replace")
         if not control.is_control(message):
             raise Refused("not a control message", 1000)
-        return SentToAgents(sorted(await self._send_here([agent_id(each) for each in request.ids], message)))
+        return SentToAgents(
+            sorted(
+                await self._send_locally([normalize_agent_id(identity) for identity in request.ids], message)
+            )
+        )

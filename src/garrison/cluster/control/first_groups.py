@@ -14,7 +14,7 @@ from garrison.filesync.merge import DEFAULT_GROUP, FileBundle
 Groups = tuple[str, ...]
 
 
-def first_groups(
+def choose_initial_groups(
     merged_sum: str | None, known: Iterable[Groups], bundle_of: Callable[[Groups], FileBundle | None]
 ) -> Groups:
     """Return the first of the `known` lists of groups whose files have this MD5 sum; `default` when there is none."""

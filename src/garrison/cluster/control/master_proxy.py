@@ -21,18 +21,18 @@ class MasterProxy:
     async def enroll(self, order: NewAgent) -> Agent:
         """Enroll the agent as `Registry.enroll` does."""
         question = EnrollForWorker(order.name, order.ip, order.source, order.groups, order.key_hash)
-        return Agent(**asdict(await self._ask(question)))
+        return Agent(**asdict(await self._call_master(question)))
 
     async def confirm_delivery(self, identity: str) -> None:
         """Confirm that the agent got its key, as `Registry.confirm_delivery` does."""
-        await self._ask(ConfirmForWorker(identity))
+        await self._call_master(ConfirmForWorker(identity))
 
     async def assign_default_group(self, identity: str, merged_sum: str | None) -> None:
         """Give the agent its first groups, unless it has groups by now. `merged_sum` is the MD5 sum of the files that
         it has."""
-        await self._ask(AssignForWorker(identity, merged_sum))
+        await self._call_master(AssignForWorker(identity, merged_sum))
 
-    async def _ask(self, request: Request[A]) -> A:
+    async def _call_master(self, request: Request[A]) -> A:
         try:
             return await self._dispatcher.call_master(request)
         except Refused as refusal:

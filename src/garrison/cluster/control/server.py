@@ -65,15 +65,15 @@ class ControlServer:
         mask = os.umask(0o117)
         try:
             with short_socket_path(self._path) as name:
-                return await asyncio.start_unix_server(self._serve, name, limit=MAX_QUESTION_BYTES)
+                return await asyncio.start_unix_server(self._serve_connection, name, limit=MAX_QUESTION_BYTES)
         finally:
             os.umask(mask)
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with asyncio.timeout(QUESTION_WITHIN_S):
                 question = await reader.readline()
-            writer.write(await self.answer(question, _who(writer)))
+            writer.write(await self.answer(question, _get_peer_account(writer)))
             await writer.drain()
         except (TimeoutError, ValueError, ConnectionError) as error:
             log.debug("control connection ended: %s", error)
@@ -89,11 +89,11 @@ class ControlServer:
             question = decode_request(request.arguments, self._kinds[request.command])
             reply = ToolReply(data=await self._run(question, who))
         except GarrisonError as error:
-            reply = ToolReply(error=_refusal(error))
+            reply = ToolReply(error=_to_tool_refusal(error))
         return encode(reply) + b"\n"
 
 
-def _who(writer: asyncio.StreamWriter) -> str:
+def _get_peer_account(writer: asyncio.StreamWriter) -> str:
     """Return the caller's account, as the kernel reports it."""
     peer = writer.get_extra_info("socket")
     try:
@@ -107,7 +107,7 @@ def _who(writer: asyncio.StreamWriter) -> str:
         return f"uid {uid}"
 
 
-def _refusal(error: GarrisonError) -> ToolRefusal:
+def _to_tool_refusal(error: GarrisonError) -> ToolRefusal:
     match error:
         case Refused():
             return ToolRefusal(error.code, error.message)

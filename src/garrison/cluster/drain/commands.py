@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.drain.plan import blocker
+from garrison.cluster.drain.plan import find_drain_blocker
 from garrison.cluster.drain.service import Draining
 from garrison.cluster.drain.store import DrainMark, DrainMarks
 from garrison.cluster.rpc.failover import (
@@ -22,7 +22,7 @@ from garrison.cluster.rpc.failover import (
     UndrainNode,
     UndrainOutcome,
 )
-from garrison.cluster.status.lost_agents import stranded_by
+from garrison.cluster.status.lost_agents import find_stranded_agents
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.clock import Clock
@@ -40,7 +40,9 @@ def _as_neighbor(node_info: NodeInfo, marks: Mapping[str, DrainMark]) -> NodeInf
     return dataclasses.replace(node_info, closed=closed if node_info.serves_agents else NOT_SERVING)
 
 
-def neighbors(node_infos: Sequence[NodeInfo], marks: Mapping[str, DrainMark], without: str) -> list[NodeInfo]:
+def list_neighbors(
+    node_infos: Sequence[NodeInfo], marks: Mapping[str, DrainMark], without: str
+) -> list[NodeInfo]:
     """Return all nodes except `without`. Drained nodes and nodes without an agent port count as closed."""
     return [_as_neighbor(node_info, marks) for node_info in node_infos if node_info.name != without]
 
@@ -72,7 +74,9 @@ class DrainCommands:
                 raise Refused(f"Node {node!r} is not alive: these are: {known}", 1730)
             if not node_info.serves_agents:
                 raise Refused(f"{node} {NOT_SERVING.removeprefix('it ')}: there is nothing to drain", 1000)
-            why = blocker(node_info.agents, neighbors(tuple(node_infos.values()), self._marks.all(), node))
+            why = find_drain_blocker(
+                node_info.agents, list_neighbors(tuple(node_infos.values()), self._marks.all(), node)
+            )
             if why is not None and not is_forced:
                 raise Refused(
                     f"{node} is not drained: {why}. Its agents would have no node and would hold their events back. "
@@ -97,17 +101,17 @@ class DrainCommands:
         return UndrainOutcome(node, was_drained=was, is_live=node in known)
 
     @handler
-    async def _progress(self, request: ShowDrain) -> DrainProgress:
+    async def _show_progress(self, request: ShowDrain) -> DrainProgress:
         try:
             return await self._deps.dispatcher.ask(request.node, ShowOwnDrain())
         except NodeUnavailable as error:
             raise Refused(f"Node {request.node!r} does not answer", 1730) from error
 
     @handler
-    async def _own_progress(self, request: ShowOwnDrain) -> DrainProgress:
+    async def _show_local_progress(self, request: ShowOwnDrain) -> DrainProgress:
         deps, progress = self._deps, self._draining.progress()
         name = deps.link.node_name
         if progress.state == "drained":
-            stranded = stranded_by([name], deps.status_table.all(), deps.registry.agent)
+            stranded = find_stranded_agents([name], deps.status_table.all(), deps.registry.agent)
             progress = replace(progress, stranded=stranded[name])
         return replace(progress, node=name, is_master=deps.lease.holder() == name)

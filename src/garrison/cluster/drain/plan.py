@@ -34,7 +34,7 @@ MAX_STRAYED = 1000
 """Missing agents that are remembered by id; the rest is only counted."""
 
 
-def blocker(agents: int, neighbors: Sequence[NodeInfo]) -> str | None:
+def find_drain_blocker(agents: int, neighbors: Sequence[NodeInfo]) -> str | None:
     """Return why these nodes cannot take `agents` agents; None when they can."""
     if not neighbors:
         return "no other node is alive that could take its agents"
@@ -79,12 +79,12 @@ class DrainState:
         return len(self.asked)
 
 
-def next_batch(view: DrainView, before: DrainState) -> tuple[tuple[str, ...], DrainState]:
+def plan_next_batch(view: DrainView, before: DrainState) -> tuple[tuple[str, ...], DrainState]:
     """Return the agents to ask now, perhaps none, and the state after that."""
-    drain_state = _updated(view, before)
+    drain_state = _update_drain_state(view, before)
     if view.now < drain_state.next_at:
         return (), drain_state
-    size = _size(view, drain_state)
+    size = _compute_batch_size(view, drain_state)
     chosen = tuple(agent for agent in view.here if _may_be_asked(agent, drain_state, view.now))[:size]
     if not chosen:
         return (), drain_state
@@ -92,7 +92,7 @@ def next_batch(view: DrainView, before: DrainState) -> tuple[tuple[str, ...], Dr
     return chosen, replace(drain_state, asked=asked, next_at=view.now + drain_state.pause_s)
 
 
-def _updated(view: DrainView, before: DrainState) -> DrainState:
+def _update_drain_state(view: DrainView, before: DrainState) -> DrainState:
     """Return the state without the agents that arrived or went missing. Arrivals halve the pause, and missing agents
     double it."""
     here, arrived = set(view.here), set(view.arrived)
@@ -109,13 +109,13 @@ def _updated(view: DrainView, before: DrainState) -> DrainState:
         next_at = max(next_at, view.now + pause_s)
     elif came:
         pause_s = max(MIN_PAUSE_S, pause_s / 2)
-    found = [agent for agent in before.strayed if agent not in arrived and agent not in here]
-    back = len(before.strayed) - len(found)
+    still_missing = [agent for agent in before.strayed if agent not in arrived and agent not in here]
+    back = len(before.strayed) - len(still_missing)
     return replace(
         before,
         asked=asked,
         moved=before.moved + len(came) + back,
-        strayed=(*found, *late)[:MAX_STRAYED],
+        strayed=(*still_missing, *late)[:MAX_STRAYED],
         strayed_count=before.strayed_count + len(late) - back,
         pause_s=pause_s,
         next_at=next_at,
@@ -127,7 +127,7 @@ def _may_be_asked(agent: str, drain_state: DrainState, now: float) -> bool:
     return at is None or now - at >= ASK_AGAIN_S
 
 
-def _size(view: DrainView, drain_state: DrainState) -> int:
+def _compute_batch_size(view: DrainView, drain_state: DrainState) -> int:
     takers = [neighbor for neighbor in view.neighbors if not neighbor.closed]
     if not takers:
         return BATCH_OF_NEIGHBOR if view.is_forced else 0

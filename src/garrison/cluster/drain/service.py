@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from garrison.cluster.drain.plan import DrainState, DrainView, next_batch
+from garrison.cluster.drain.plan import DrainState, DrainView, plan_next_batch
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.rpc.failover import DrainPhase, DrainProgress
 from garrison.cluster.status.lost_agents import MAX_NAMED
@@ -56,9 +56,9 @@ class Draining:
         self._is_flushed = is_flushed
         self._drain_state = DrainState()
         self._last_phase: DrainPhase = "open"
-        marks.on_change(self._mark_changed)
+        marks.on_change(self._on_mark_changed)
 
-    def _mark_changed(self) -> None:
+    def _on_mark_changed(self) -> None:
         self._set_draining(self._marks.own() is not None)
 
     async def run(self, stop: Stop) -> None:
@@ -82,7 +82,7 @@ class Draining:
                 neighbors=self._neighbors(),
                 is_forced=mark.forced,
             )
-            batch, self._drain_state = next_batch(view, self._drain_state)
+            batch, self._drain_state = plan_next_batch(view, self._drain_state)
             for agent in batch:
                 self._agents.move(agent, 0.0)
         self._log_change()

@@ -74,7 +74,7 @@ class DrainMarks:
         """Mark the node as drained, for all nodes."""
         bucket = await self._link.bucket(BUCKET)
         await bucket.put(node, encode_mark(mark))
-        self._set(node, mark)
+        self._set_mark(node, mark)
 
     async def unmark(self, node: str) -> bool:
         """Remove the node's mark; return True when it had one."""
@@ -82,7 +82,7 @@ class DrainMarks:
         was = await bucket.get(node) is not None
         if was:
             await bucket.delete(node)
-        self._set(node, None)
+        self._set_mark(node, None)
         return was
 
     async def run(self, stop: Stop) -> None:
@@ -99,22 +99,22 @@ class DrainMarks:
                 self.settled.set()
             elif isinstance(change, BucketEntry):
                 seen.add(change.key)
-                self._apply(change)
+                self._apply_entry(change)
             else:
                 seen.discard(change.key)
-                self._set(change.key, None)
+                self._set_mark(change.key, None)
 
     def _drop_all_but(self, seen: set[str]) -> None:
         for node in [node for node in self._marks if node not in seen]:
-            self._set(node, None)
+            self._set_mark(node, None)
 
-    def _apply(self, entry: BucketEntry) -> None:
+    def _apply_entry(self, entry: BucketEntry) -> None:
         try:
-            self._set(entry.key, decode_mark(entry.value))
+            self._set_mark(entry.key, decode_mark(entry.value))
         except PeerError as error:
             log.warning("Drain mark of %s ignored: %s", printable(entry.key), error.reason)
 
-    def _set(self, node: str, mark: DrainMark | None) -> None:
+    def _set_mark(self, node: str, mark: DrainMark | None) -> None:
         if self._marks.get(node) == mark:
             return
         if mark is None:
@@ -134,7 +134,7 @@ class DrainMarks:
         except (OSError, PeerError) as error:
             log.warning("%s cannot be read and is ignored: %s", self._copy, error)
             return
-        self._set(self._link.node_name, mark)
+        self._set_mark(self._link.node_name, mark)
 
     def _write_copy(self, mark: DrainMark | None) -> None:
         try:

@@ -14,14 +14,14 @@ from garrison.cluster.drift.compare import (
     SECRET_FILES,
     Drift,
     NodeSettings,
-    drift_of,
-    hmac_of,
-    masked,
+    compute_drift,
+    compute_hmac,
+    mask_secret_settings,
 )
 from garrison.cluster.rpc.configuration import ShowDrift, ShowOwnSettings
 from garrison.cluster.settings.service import PushedConfig
 from garrison.config.reader import digest_of_texts, load_layers, load_text
-from garrison.config.settings import Setting, settings_of_options, settings_of_xml
+from garrison.config.settings import Setting, parse_internal_settings, settings_of_xml
 from garrison.coordination.dispatcher import gather_answers, handler
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ConfigError, PeerError, Refused
@@ -53,86 +53,94 @@ class DriftCommands:
         self._unapplied = unapplied
 
     @handler
-    async def _drift(self, request: ShowDrift) -> Drift:
+    async def _show_drift(self, request: ShowDrift) -> Drift:
         nonce = self._entropy.bytes(32)
         names = [node_info.name for node_info in self._deps.presence.nodes()]
-        found, failures = await gather_answers({name: self._settings_of(name, nonce) for name in names})
+        settings_by_node, failures = await gather_answers(
+            {name: self._fetch_node_settings(name, nonce) for name in names}
+        )
         truth = self._deps.shared.truth()
-        drift = drift_of(
-            list(found.values()),
+        drift = compute_drift(
+            list(settings_by_node.values()),
             {name: str(error) for name, error in failures.items()},
             newest=self._pushed.newest().number,
-            truth=None if truth is None else _shown_digests(truth, nonce),
+            truth=None if truth is None else _prepare_digests_for_peers(truth, nonce),
         )
         return replace(drift, nodes=tuple(names))
 
-    async def _settings_of(self, node: str, nonce: bytes) -> NodeSettings:
+    async def _fetch_node_settings(self, node: str, nonce: bytes) -> NodeSettings:
         if node == self._deps.link.node_name:
-            return await self._own(nonce)
-        found = await self._deps.dispatcher.ask(node, ShowOwnSettings(nonce.hex()))
-        if found.node != node:
+            return await self._collect_local_settings(nonce)
+        settings = await self._deps.dispatcher.ask(node, ShowOwnSettings(nonce.hex()))
+        if settings.node != node:
             raise PeerError("settings without their node")
-        return found
+        return settings
 
     @handler
-    async def _own_settings(self, request: ShowOwnSettings) -> NodeSettings:
-        found = await self._own(bytes.fromhex(request.nonce))
-        if len(encode(found)) > MAX_ANSWER_BYTES:
+    async def _show_local_settings(self, request: ShowOwnSettings) -> NodeSettings:
+        settings = await self._collect_local_settings(bytes.fromhex(request.nonce))
+        if len(encode(settings)) > MAX_ANSWER_BYTES:
             raise Refused(f"its settings are more than {MAX_ANSWER_BYTES} bytes", 1000)
-        return found
+        return settings
 
-    async def _own(self, nonce: bytes) -> NodeSettings:
+    async def _collect_local_settings(self, nonce: bytes) -> NodeSettings:
         state = self._pushed.state()
-        files = await asyncio.to_thread(self._files)
+        files = await asyncio.to_thread(self._read_settings_files)
         return NodeSettings(
             node=self._deps.link.node_name,
-            files=tuple((name, masked(settings, nonce)) for name, settings in files),
-            unapplied=tuple(each[:MAX_TEXT] for each in (await self._unapplied())[:MAX_UNAPPLIED]),
-            shared=_shown_digests(await self._deps.shared.on_disk(), nonce),
-            own=await asyncio.to_thread(self._own_files, nonce),
+            files=tuple((name, mask_secret_settings(settings, nonce)) for name, settings in files),
+            unapplied=tuple(
+                unapplied_change[:MAX_TEXT] for unapplied_change in (await self._unapplied())[:MAX_UNAPPLIED]
+            ),
+            shared=_prepare_digests_for_peers(await self._deps.shared.on_disk(), nonce),
+            own=await asyncio.to_thread(self._digest_local_files, nonce),
             version=state.number,
             refused=state.refused[:MAX_TEXT],
         )
 
-    def _files(self) -> list[tuple[str, list[Setting]]]:
+    def _read_settings_files(self) -> list[tuple[str, list[Setting]]]:
         """Return the settings of each file, the overriding ones last. A file with faults has none here: `unapplied`
         names it."""
-        home, found = self._deps.home, []
+        home, file_settings = self._deps.home, []
         for path in (home.conf, home.internal_options, home.local_internal_options):
             if path.is_file():
                 name = str(path.relative_to(home.root))
-                reader = settings_of_options if path != home.conf else lambda text: settings_of_xml(text, "")
+                reader = (
+                    parse_internal_settings if path != home.conf else lambda text: settings_of_xml(text, "")
+                )
                 try:
-                    found.append((name, reader(load_text(path))))
+                    file_settings.append((name, reader(load_text(path))))
                 except ConfigError:
-                    found.append((name, []))
+                    file_settings.append((name, []))
         try:
             layers = load_layers(home)
-            found += [(_name(layer.origin), settings_of_xml(layer.text, "")) for layer in layers]
+            file_settings += [
+                (_format_pushed_origin(layer.origin), settings_of_xml(layer.text, "")) for layer in layers
+            ]
         except ConfigError:
-            found.append(("pushed (unreadable)", []))
-        return found
+            file_settings.append(("pushed (unreadable)", []))
+        return file_settings
 
-    def _own_files(self, nonce: bytes) -> dict[str, str]:
-        auth, found = self._deps.config.auth, {}
+    def _digest_local_files(self, nonce: bytes) -> dict[str, str]:
+        auth, digests = self._deps.config.auth, {}
         for name in (auth.ssl_manager_cert, auth.ssl_manager_key):
             path = self._deps.home.root / name
             try:
                 with path.open("rb") as stream:
-                    found[name[:200]] = hmac_of(stream.read(MAX_OWN_FILE).hex(), nonce)
+                    digests[name[:200]] = compute_hmac(stream.read(MAX_OWN_FILE).hex(), nonce)
             except OSError:
                 continue  # the file is missing: enrollment reports that itself
-        return found
+        return digests
 
 
-def _name(origin: str) -> str:
+def _format_pushed_origin(origin: str) -> str:
     return origin if origin.startswith("pushed ") else f"pushed ({origin})"
 
 
-def _shown_digests(digests: Mapping[str, str], nonce: bytes) -> dict[str, str]:
+def _prepare_digests_for_peers(digests: Mapping[str, str], nonce: bytes) -> dict[str, str]:
     """Return the digests for other nodes. Beyond MAX_LISTED_FILES, one digest stands for all remaining files."""
     shown = {
-        path: hmac_of(digest, nonce) if path in SECRET_FILES else digest[:SHOWN_DIGEST]
+        path: compute_hmac(digest, nonce) if path in SECRET_FILES else digest[:SHOWN_DIGEST]
         for path, digest in sorted(digests.items())[: MAX_LISTED_FILES - 1]
     }
     if len(digests) >= MAX_LISTED_FILES:

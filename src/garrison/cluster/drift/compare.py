@@ -20,7 +20,7 @@ from msgspec import Meta
 
 from garrison.cluster.settings.versions import VersionNumber
 from garrison.config.pushed import AUTH_OPTIONS, SECTIONS
-from garrison.config.settings import MAX_SETTINGS, Setting, is_shown, without_secrets
+from garrison.config.settings import MAX_SETTINGS, Setting, is_value_visible, without_secrets
 from garrison.core.rpc import text_limit
 
 SECRET = "(secret)"
@@ -129,17 +129,17 @@ class Drift:
     """True when no difference needs an operator."""
 
 
-def masked(settings: Sequence[Setting], nonce: bytes) -> tuple[Setting, ...]:
+def mask_secret_settings(settings: Sequence[Setting], nonce: bytes) -> tuple[Setting, ...]:
     """Return the settings for other nodes, with an HMAC in place of each secret value."""
     return tuple(
-        each
-        if is_shown(each.path) and without_secrets(each.value) == each.value
-        else Setting(path=each.path, value=hmac_of(each.value, nonce), line=each.line)
-        for each in settings
+        setting
+        if is_value_visible(setting.path) and without_secrets(setting.value) == setting.value
+        else Setting(path=setting.path, value=compute_hmac(setting.value, nonce), line=setting.line)
+        for setting in settings
     )
 
 
-def hmac_of(value: str, nonce: bytes) -> str:
+def compute_hmac(value: str, nonce: bytes) -> str:
     """Return the HMAC of a secret for the node that made the nonce."""
     return hmac.new(nonce, value.encode("utf-8", "surrogatepass"), hashlib.sha256).hexdigest()
 
@@ -147,7 +147,7 @@ def hmac_of(value: str, nonce: bytes) -> str:
 Places = Mapping[str, tuple[str, str] | None]
 
 
-def drift_of(
+def compute_drift(
     nodes: Sequence[NodeSettings],
     silent: Mapping[str, str] | None = None,
     *,
@@ -159,35 +159,41 @@ def drift_of(
     `newest` is the newest pushed version. `truth` has the cluster's digest of each shared file; None when it is
     unknown.
     """
-    found = Drift(
-        settings=_settings(nodes),
-        files=(*_shared(nodes, truth), *_own_files(nodes)),
+    drift = Drift(
+        settings=_compare_settings(nodes),
+        files=(*_compare_shared_files(nodes, truth), *_compare_local_files(nodes)),
         unapplied={node.node: node.unapplied for node in nodes if node.unapplied},
-        pushed=_pushed(nodes, newest),
+        pushed=_find_pushed_config_problems(nodes, newest),
         silent=dict(silent or {}),
     )
-    must = any(not difference.may for difference in (*found.settings, *found.files))
-    return replace(found, clean=not (must or found.unapplied or found.pushed or found.silent))
+    must = any(not difference.may for difference in (*drift.settings, *drift.files))
+    return replace(drift, clean=not (must or drift.unapplied or drift.pushed or drift.silent))
 
 
-def _settings(nodes: Sequence[NodeSettings]) -> tuple[SettingDifference, ...]:
-    used = {node.node: _values(node, with_pushed=True) for node in nodes}
-    own = {node.node: _values(node, with_pushed=False) for node in nodes}
-    found = []
+def _compare_settings(nodes: Sequence[NodeSettings]) -> tuple[SettingDifference, ...]:
+    used = {node.node: _index_settings_by_path(node, with_pushed=True) for node in nodes}
+    own = {node.node: _index_settings_by_path(node, with_pushed=False) for node in nodes}
+    differences = []
     for path in sorted({path for values in used.values() for path in values}):
         in_use = {name: values.get(path) for name, values in used.items()}
         in_own = {name: values.get(path) for name, values in own.items()}
-        if _differs(in_use):
-            may = _may_differ(path, in_use)
-            do = "" if may else _advice(path, in_use)
-            found.append(SettingDifference(path=path, values=_shown(path, in_use), may=may, do=do))
-        elif _differs(in_own) and all(place and place[1].startswith(PUSHED) for place in in_use.values()):
+        if _has_different_values(in_use):
+            may = _find_reason_to_differ(path, in_use)
+            do = "" if may else _suggest_fix(path, in_use)
+            differences.append(
+                SettingDifference(path=path, values=_mask_values_if_secret(path, in_use), may=may, do=do)
+            )
+        elif _has_different_values(in_own) and all(
+            place and place[1].startswith(PUSHED) for place in in_use.values()
+        ):
             may = "overridden on all nodes by the pushed configuration"
-            found.append(SettingDifference(path=path, values=_shown(path, in_own), may=may))
-    return tuple(found)
+            differences.append(
+                SettingDifference(path=path, values=_mask_values_if_secret(path, in_own), may=may)
+            )
+    return tuple(differences)
 
 
-def _values(node: NodeSettings, *, with_pushed: bool) -> dict[str, tuple[str, str]]:
+def _index_settings_by_path(node: NodeSettings, *, with_pushed: bool) -> dict[str, tuple[str, str]]:
     return {
         setting.path: (setting.value, f"{file}:{setting.line}")
         for file, settings in node.files
@@ -196,35 +202,35 @@ def _values(node: NodeSettings, *, with_pushed: bool) -> dict[str, tuple[str, st
     }
 
 
-def _differs(values: Places) -> bool:
+def _has_different_values(values: Places) -> bool:
     return len({value[0] if value is not None else None for value in values.values()}) > 1
 
 
-def _may_differ(path: str, values: Places) -> str:
+def _find_reason_to_differ(path: str, values: Places) -> str:
     if path == "cluster/key" and len({value[0] for value in values.values() if value is not None}) > 1:
         return ""
     return next((reason for pattern, reason in MAY_DIFFER if pattern.fullmatch(path)), "")
 
 
-def _shown(path: str, values: Places) -> Places:
+def _mask_values_if_secret(path: str, values: Places) -> Places:
     """Return the values with a letter for each secret. Nodes with the same secret have the same letter."""
-    return values if is_shown(path) else _lettered(values)
+    return values if is_value_visible(path) else _replace_values_with_letters(values)
 
 
-def _lettered(values: Places) -> Places:
+def _replace_values_with_letters(values: Places) -> Places:
     known = sorted({value[0] for value in values.values() if value is not None})
     return {
-        node: (f"{SECRET} {_letter(known.index(value[0]))}", value[1]) if value is not None else None
+        node: (f"{SECRET} {_to_letter_label(known.index(value[0]))}", value[1]) if value is not None else None
         for node, value in values.items()
     }
 
 
-def _letter(number: int) -> str:
+def _to_letter_label(number: int) -> str:
     """Return A to Z, then A1 and so on."""
     return chr(65 + number % 26) + (str(number // 26) if number >= 26 else "")
 
 
-def _advice(path: str, values: Places) -> str:
+def _suggest_fix(path: str, values: Places) -> str:
     """Return the remedy: the nodes to change, and the command that applies it. The minority is reported as wrong; with
     two nodes, both are."""
     counts = Counter(value[0] if value is not None else None for value in values.values())
@@ -239,9 +245,11 @@ def _advice(path: str, values: Places) -> str:
     return f"edit it on {who}, then {then} there{push}"
 
 
-def _shared(nodes: Sequence[NodeSettings], truth: Mapping[str, str] | None) -> tuple[SettingDifference, ...]:
+def _compare_shared_files(
+    nodes: Sequence[NodeSettings], truth: Mapping[str, str] | None
+) -> tuple[SettingDifference, ...]:
     paths = sorted({*(truth or ()), *(path for node in nodes for path in node.shared)})
-    found = []
+    differences = []
     for path in paths:
         values: dict[str, tuple[str, str] | None] = {
             node.node: (digest, "") if (digest := node.shared.get(path)) is not None else None
@@ -249,15 +257,15 @@ def _shared(nodes: Sequence[NodeSettings], truth: Mapping[str, str] | None) -> t
         }
         if truth is not None:
             values["(cluster)"] = (there, "") if (there := truth.get(path)) is not None else None
-        if _differs(values):
+        if _has_different_values(values):
             do = "nodes correct this within seconds; if it remains, see logs/cluster.log there"
-            found.append(SettingDifference(path=path, values=_digests(path, values), do=do))
-    return tuple(found)
+            differences.append(SettingDifference(path=path, values=_format_digests(path, values), do=do))
+    return tuple(differences)
 
 
-def _digests(path: str, values: Places) -> Places:
+def _format_digests(path: str, values: Places) -> Places:
     if path in SECRET_FILES:
-        return _lettered(values)
+        return _replace_values_with_letters(values)
     return {node: (value[0][:12], "") if value is not None else None for node, value in values.items()}
 
 
@@ -265,22 +273,26 @@ SECRET_FILES = frozenset({"etc/authd.pass"})
 """Shared files whose plain digest would help to guess them."""
 
 
-def _own_files(nodes: Sequence[NodeSettings]) -> tuple[SettingDifference, ...]:
-    found = []
+def _compare_local_files(nodes: Sequence[NodeSettings]) -> tuple[SettingDifference, ...]:
+    differences = []
     for path in sorted({path for node in nodes for path in node.own}):
         values: dict[str, tuple[str, str] | None] = {
             node.node: (digest, "") if (digest := node.own.get(path)) is not None else None for node in nodes
         }
-        if _differs(values):
-            found.append(SettingDifference(path=path, values=_lettered(values), may=OWN_FILES))
-    return tuple(found)
+        if _has_different_values(values):
+            differences.append(
+                SettingDifference(path=path, values=_replace_values_with_letters(values), may=OWN_FILES)
+            )
+    return tuple(differences)
 
 
-def _pushed(nodes: Sequence[NodeSettings], newest: int) -> dict[str, str]:
-    found = {}
+def _find_pushed_config_problems(nodes: Sequence[NodeSettings], newest: int) -> dict[str, str]:
+    problems = {}
     for node in nodes:
         if node.refused:
-            found[node.node] = node.refused
+            problems[node.node] = node.refused
         elif node.version != newest:
-            found[node.node] = f"it uses version {node.version or 'none'}, the newest is {newest or 'none'}"
-    return found
+            problems[node.node] = (
+                f"it uses version {node.version or 'none'}, the newest is {newest or 'none'}"
+            )
+    return problems

@@ -15,14 +15,14 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from garrison.cluster.joining.plan import Origin, Place, has_foreign_engine_data, lineage_of
+from garrison.cluster.joining.plan import Origin, Place, collect_lineage_ids, has_foreign_engine_data
 from garrison.cluster.recovery.stores import cluster_paths
 from garrison.cluster.status.known_nodes import decode_nodes
 from garrison.config.home import NODE_FOLDERS, Home
 from garrison.coordination.identity.certificates import certificate_digests
 from garrison.coordination.nats.server import put_data_aside, take_lone_data_back
 from garrison.coordination.records import decode_record, encode_record
-from garrison.core.errors import PeerError, StoreError, error_text
+from garrison.core.errors import PeerError, StoreError, format_error
 from garrison.core.files import make_folder, sync_folder, write_atomic
 from garrison.filesync.manifest import decode_base
 from garrison.filesync.sync import BASE_FILE
@@ -42,7 +42,9 @@ def load_origin(home: Home) -> Origin | None:
             return decode_record(home.origin.read_bytes(), Origin)
         origin = _origin_of_0_3_0(home)
     except (OSError, PeerError, ValueError) as error:
-        log.warning("The origin of this node's data is unknown, and the node keeps it: %s", error_text(error))
+        log.warning(
+            "The origin of this node's data is unknown, and the node keeps it: %s", format_error(error)
+        )
         return None
     if origin is not None:
         try:
@@ -67,12 +69,12 @@ def _origin_of_0_3_0(home: Home) -> Origin | None:
     known = decode_nodes(home.known_nodes.read_bytes()) if home.known_nodes.exists() else {}
     own = known[name].address if name in known and known[name].is_member else None
     members = tuple(dict.fromkeys(node.address for node in known.values() if node.is_member))
-    if _read(home.engine / "layout").strip() == b"alone" and (own or not known):
+    if _read_bytes_or_empty(home.engine / "layout").strip() == b"alone" and (own or not known):
         own = own or "localhost"
         members = (own,)
     if not members:
         return None
-    authorities = certificate_digests(_read(home.engine / "tls/authority.pem"))
+    authorities = certificate_digests(_read_bytes_or_empty(home.engine / "tls/authority.pem"))
     return Origin(
         place=Place(node_name=name, members=members, own=own, authorities=authorities),
         has_other_nodes=len(members) > 1 or any(not node.is_member for node in known.values()),
@@ -98,21 +100,21 @@ def choose_engine_data(home: Home, origin: Origin, present: Place) -> Origin:
 
 def load_lineage(home: Home) -> frozenset[str]:
     """Return the ids of the tables that the node's copies came from; empty without copies. `StoreError`."""
-    agents, _ = decode_view(_read(home.registry_view))
-    _, files = decode_base(_read(home.root / BASE_FILE))
-    return lineage_of([agents.table, files.table])
+    agents, _ = decode_view(_read_bytes_or_empty(home.registry_view))
+    _, files = decode_base(_read_bytes_or_empty(home.root / BASE_FILE))
+    return collect_lineage_ids([agents.table, files.table])
 
 
-def _read(path: Path) -> bytes:
+def _read_bytes_or_empty(path: Path) -> bytes:
     try:
         return path.read_bytes()
     except FileNotFoundError:
         return b""
     except OSError as error:
-        raise StoreError(str(path), error_text(error)) from error
+        raise StoreError(str(path), format_error(error)) from error
 
 
-def finish_leaving(home: Home) -> None:
+def move_former_cluster_data(home: Home) -> None:
     """Move the copies to the folder that the origin names, if it names one. `StoreError`.
 
     It runs before the node reads its configuration or opens a store. A start after a crash moves the rest.
@@ -127,7 +129,7 @@ def finish_leaving(home: Home) -> None:
     try:
         home.former.mkdir(0o700, exist_ok=True)
         for path in paths:
-            _move(home.root / path, folder / path)
+            _move_tree(home.root / path, folder / path)
         for data_folder in home.engine.glob("data*"):
             if not any(data_folder.iterdir()):
                 data_folder.rmdir()
@@ -136,19 +138,19 @@ def finish_leaving(home: Home) -> None:
         os.sync()  # a file that returned after a loss of power would enter the new cluster
         home.origin.unlink()
     except OSError as error:
-        reason = f"the data of the former cluster cannot be moved to {folder}: {error_text(error)}"
+        reason = f"the data of the former cluster cannot be moved to {folder}: {format_error(error)}"
         raise StoreError(str(error.filename or home.root), reason) from error
-    log.warning("This node has joined another cluster, and %s", _former_text(folder))
+    log.warning("This node has joined another cluster, and %s", _describe_former_cluster_data(folder))
 
 
-def _move(source: Path, target: Path) -> None:
+def _move_tree(source: Path, target: Path) -> None:
     """Move file by file, because a folder may be a mount point or a link to another disk."""
     if source.is_dir():
         for child in source.iterdir():
             if child.is_symlink():
                 _move_file(child, target / child.name)
                 continue
-            _move(child, target / child.name)
+            _move_tree(child, target / child.name)
             if child.is_dir() and not child.is_mount() and not any(child.iterdir()):
                 child.rmdir()
     elif source.exists():
@@ -168,14 +170,14 @@ def _copy_durably(source: str, target: str) -> None:
     sync_folder(Path(target).parent)
 
 
-def former_notices(home: Home) -> dict[Path, str]:
+def list_former_cluster_notices(home: Home) -> dict[Path, str]:
     """Return a text for each folder with the data of a former cluster, as "fact: what to do"."""
-    return {folder: _former_text(folder) for folder in sorted(home.former.glob("[0-9]*"))}
+    return {folder: _describe_former_cluster_data(folder) for folder in sorted(home.former.glob("[0-9]*"))}
 
 
-def _former_text(folder: Path) -> str:
+def _describe_former_cluster_data(folder: Path) -> str:
     keys = Home(folder).client_keys
-    count = len(decode_key_file(_read(keys).decode("utf-8", "replace")).entries)
+    count = len(decode_key_file(_read_bytes_or_empty(keys).decode("utf-8", "replace")).entries)
     imports = f"garrison import-keys {keys} imports its former agents ({count})"
     return (
         f"its former data is set aside in {folder}: {imports}; delete the folder when you no longer need it"

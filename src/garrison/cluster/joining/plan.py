@@ -118,7 +118,7 @@ class Undecided:
 _WAITS_FOR_MASTER = Undecided("it waits for the first master of its new cluster: start that node")
 
 
-def lineage_of(tables: Iterable[TableId]) -> frozenset[str]:
+def collect_lineage_ids(tables: Iterable[TableId]) -> frozenset[str]:
     """Return the ids of the tables and of their predecessors."""
     return frozenset(
         name for table in tables for name in (table.id, *table.replaces, *table.positions) if name
@@ -143,23 +143,23 @@ def has_foreign_engine_data(former: Place, present: Place) -> bool:
     )
 
 
-def may_found(former: Place, present: Place, *, is_candidate: bool) -> bool:
+def may_bootstrap_cluster(former: Place, present: Place, *, is_candidate: bool) -> bool:
     """Return True for a candidate that had an engine of its own, and is one of several members now."""
     return is_candidate and former.is_only_member and present.own is not None
 
 
-def judge(
+def decide_join_action(
     origin: Origin, lineage: frozenset[str], present: Place, engine: EngineFacts, *, is_candidate: bool
 ) -> Verdict | Undecided:
     """Return what a node does whose copies have `lineage`, and for which `may_have_moved` is True."""
     former, founder = origin.place, engine.founder
-    can_found = may_found(former, present, is_candidate=is_candidate)
+    can_found = may_bootstrap_cluster(former, present, is_candidate=is_candidate)
     if founder is not None:
         if can_found and founder.address == present.own and not lineage.isdisjoint(founder.lineage):
             return Verdict.KEEP if founder.is_done else Verdict.FOUND
         if not founder.is_done:
             return _waits_for_data_of(founder.address)
-    is_new = _is_new(present, engine)
+    is_new = _is_new_cluster(present, engine)
     if can_found and is_new:
         return _found_or_wait(present, engine)
     if former.is_only_member and not origin.has_other_nodes:
@@ -194,7 +194,7 @@ def count_members(nodes: Iterable[NodeInfo]) -> int:
     return len({node.address for node in nodes if node.is_member})
 
 
-def _is_new(present: Place, engine: EngineFacts) -> bool:
+def _is_new_cluster(present: Place, engine: EngineFacts) -> bool:
     """True while a founder may fill the engine. A cluster that serves agents need not have had all its members."""
     seen = count_members(engine.known)
     is_in_use = seen >= len(present.members) or (seen >= MIN_FORMED_MEMBERS and engine.has_agents)

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from garrison.cluster.joining.origin_store import former_notices, load_lineage, save_origin
+from garrison.cluster.joining.origin_store import list_former_cluster_notices, load_lineage, save_origin
 from garrison.cluster.joining.plan import (
     DECLINED_PREFIX,
     FORMED_KEY,
@@ -23,13 +23,13 @@ from garrison.cluster.joining.plan import (
     Place,
     Undecided,
     Verdict,
-    judge,
-    lineage_of,
-    may_found,
+    collect_lineage_ids,
+    decide_join_action,
+    may_bootstrap_cluster,
     may_have_moved,
 )
 from garrison.cluster.members.plan import BUCKET, KEY
-from garrison.cluster.recovery.stores import not_recovered
+from garrison.cluster.recovery.stores import list_unrecoverable_stores
 from garrison.cluster.status import known_nodes_store
 from garrison.config.home import Home
 from garrison.coordination.client import EngineLink
@@ -91,7 +91,7 @@ class Joining:
         self._founder: Founder | None = None
         self._is_marked = False
         self._stepping = asyncio.Lock()
-        self._notices = former_notices(home)
+        self._notices = list_former_cluster_notices(home)
         is_renamed = origin is not None and origin.place.node_name != deps.place().node_name
         self._former_name = origin.place.node_name if origin is not None and is_renamed else ""
         self.problem = ""
@@ -113,7 +113,7 @@ class Joining:
         """Run the node's connection to the engine until `stop`, unless the node must restart without its copies."""
         origin, place = self._origin, self._deps.place()
         if origin is not None and may_have_moved(origin.place, place):
-            verdict = await self._check(origin, stop)
+            verdict = await self._check_origin(origin, stop)
             if stop.is_set():
                 return
             if verdict is Verdict.SET_ASIDE:
@@ -124,10 +124,12 @@ class Joining:
                 self._deps.restart()
                 return
             if verdict is Verdict.KEEP:  # for good, also while the node shows an alarm
-                await self._save(replace(origin, place=replace(place, node_name=origin.place.node_name)))
+                await self._save_origin(
+                    replace(origin, place=replace(place, node_name=origin.place.node_name))
+                )
         await self._deps.link.run(stop)
 
-    async def _check(self, origin: Origin, stop: Stop) -> Verdict:
+    async def _check_origin(self, origin: Origin, stop: Stop) -> Verdict:
         lineage = await asyncio.to_thread(load_lineage, self._home)
         if not lineage:
             return Verdict.KEEP
@@ -147,7 +149,7 @@ class Joining:
     ) -> Verdict:
         while await probe.wait_session(stop):
             try:
-                verdict = await self._judge(probe, origin, lineage)
+                verdict = await self._evaluate_cluster(probe, origin, lineage)
             except (CoordinationError, PeerError) as error:
                 verdict = Undecided(f"it cannot read its new cluster yet: start all members ({error})")
             if isinstance(verdict, Verdict):
@@ -158,20 +160,22 @@ class Joining:
             await pause(self._clock, CHECK_EVERY_S, stop)
         return Verdict.KEEP
 
-    async def _judge(self, link: ClusterLink, origin: Origin, lineage: frozenset[str]) -> Verdict | Undecided:
+    async def _evaluate_cluster(
+        self, link: ClusterLink, origin: Origin, lineage: frozenset[str]
+    ) -> Verdict | Undecided:
         place, engine = self._deps.place(), await read_engine(link)
-        verdict = judge(origin, lineage, place, engine, is_candidate=self._is_candidate)
+        verdict = decide_join_action(origin, lineage, place, engine, is_candidate=self._is_candidate)
         if verdict is Verdict.FOUND:
             founder = Founder(address=str(place.own), lineage=lineage)
             if engine.founder is None:
                 try:
                     await (await link.bucket(BUCKET)).create(FOUNDER_KEY, encode_record(founder))
                 except KeyTaken:
-                    return await self._judge(link, origin, lineage)
+                    return await self._evaluate_cluster(link, origin, lineage)
             self._founder = founder
             log.info("This node founds the cluster: its agents, files and users fill the new engine")
         elif isinstance(verdict, Undecided) and place.own is not None and place.own not in engine.declined:
-            if not may_found(origin.place, place, is_candidate=self._is_candidate):
+            if not may_bootstrap_cluster(origin.place, place, is_candidate=self._is_candidate):
                 await (await link.bucket(BUCKET)).put(DECLINED_PREFIX + place.own, b"{}")
         return verdict
 
@@ -181,14 +185,14 @@ class Joining:
             await self.step()
             if not await pause(self._clock, CHECK_EVERY_S, stop):
                 break
-        await self._record(is_last=True)
+        await self._update_origin(is_last=True)
 
     async def step(self) -> None:
         """Do what is due now. A failure is logged and shown, and the next step tries again."""
         if self._deps.link.is_connected():
             async with self._stepping:
                 await self._finish_changes()
-                await self._record(is_last=False)
+                await self._update_origin(is_last=False)
                 await self._mark_formed()
 
     async def _mark_formed(self) -> None:
@@ -208,7 +212,7 @@ class Joining:
                 done = encode_record(replace(self._founder, is_done=True))
                 await (await self._deps.link.bucket(BUCKET)).put(FOUNDER_KEY, done)
                 self._founder = None
-                left = ", ".join(store.name for store in not_recovered())
+                left = ", ".join(store.name for store in list_unrecoverable_stores())
                 log.info("The new engine has the data of this node. These begin empty: %s", left)
             if self._former_name and self._deps.is_following() and await self._deps.rename(self._former_name):
                 self._former_name = ""
@@ -219,7 +223,7 @@ class Joining:
                 log.warning("%s", problem)
             self.problem = problem
 
-    async def _record(self, *, is_last: bool) -> None:
+    async def _update_origin(self, *, is_last: bool) -> None:
         deps, former = self._deps, self._origin
         if self._founder is not None or not deps.is_following():
             return
@@ -228,9 +232,9 @@ class Joining:
             place=place, has_other_nodes=deps.has_other_nodes(), seen_at=self._clock.now().timestamp()
         )
         if is_last or former is None or replace(former, seen_at=origin.seen_at) != origin:
-            await self._save(origin)
+            await self._save_origin(origin)
 
-    async def _save(self, origin: Origin) -> None:
+    async def _save_origin(self, origin: Origin) -> None:
         self._origin = origin
         try:
             await asyncio.to_thread(save_origin, self._home, origin)
@@ -239,15 +243,15 @@ class Joining:
 
 
 async def read_engine(link: ClusterLink) -> EngineFacts:
-    """Return the facts for `plan.judge`. `CoordinationError`, or `PeerError` for a damaged entry."""
+    """Return the facts for `plan.decide_join_action`. `CoordinationError`, or `PeerError` for a damaged entry."""
     agents, manifest = await link.bucket("agents"), await link.bucket("manifest")
-    live = await _nodes_in(await link.bucket("nodes", ttl_s=ENTRY_S))
-    known = await _nodes_in(await link.bucket(known_nodes_store.BUCKET))
+    live = await _read_nodes(await link.bucket("nodes", ttl_s=ENTRY_S))
+    known = await _read_nodes(await link.bucket(known_nodes_store.BUCKET))
     # This comes after the nodes, because a founder writes its entry before it enters their list.
     marks = {entry.key: entry for entry in await (await link.bucket(BUCKET)).entries()}
     founder = marks.get(FOUNDER_KEY)
     return EngineFacts(
-        lineage=lineage_of(
+        lineage=collect_lineage_ids(
             [await stored_table_id(agents, TABLE_KEY), await stored_table_id(manifest, COMPLETE)]
         ),
         founder=decode_record(founder.value, Founder) if founder is not None else None,
@@ -271,7 +275,7 @@ async def _has_agents(bucket: Bucket) -> bool:
     return has_agents
 
 
-async def _nodes_in(bucket: Bucket) -> list[NodeInfo]:
+async def _read_nodes(bucket: Bucket) -> list[NodeInfo]:
     nodes = []
     for entry in await bucket.entries():
         with suppress(PeerError):  # the parts that follow these buckets log a damaged entry

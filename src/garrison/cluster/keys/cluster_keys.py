@@ -26,9 +26,9 @@ from garrison.coordination.identity.certificates import (
     Authorities,
     IdentityFiles,
     certificate_digests,
+    cross_sign_authority,
     derive_authorities,
     issue_leaf,
-    succession,
     write_identity,
 )
 from garrison.core.entropy import Entropy
@@ -53,7 +53,7 @@ class Credentials:
     """Identify the cluster's key and name without revealing the key."""
 
 
-def is_key(text: str) -> bool:
+def is_valid_cluster_key(text: str) -> bool:
     """Return True for a text that can be a cluster's key (docs/protocol/manager-tools.md 1.1)."""
     return _KEY.fullmatch(text) is not None
 
@@ -114,7 +114,7 @@ class ClusterKeys:
             raise Refused(
                 "This node is in the middle of another change of the key: finish that one first", 1000
             )
-        self._set(self._key, key, is_new=True)
+        self._set_keys(self._key, key, is_new=True)
 
     def use(self, key: str) -> None:
         """Show `key`, which this node accepts already, and still accept the former one."""
@@ -126,7 +126,7 @@ class ClusterKeys:
         # Both keys are written, because the configuration may have either one after a crash.
         self._write_other_key(f"old {self._key}\nnew {key}\n")
         self._write_conf(self._key, key)
-        self._set(key, self._key, is_new=False)
+        self._set_keys(key, self._key, is_new=False)
         log.info("This node uses the cluster's new key")
 
     def forget(self) -> None:
@@ -134,7 +134,7 @@ class ClusterKeys:
         if self._other_key is None:
             return
         is_former = not self._other_is_new
-        self._set(self._key, None)
+        self._set_keys(self._key, None)
         if is_former and (member := self._member()) is not None:
             member.renew()
 
@@ -146,10 +146,10 @@ class ClusterKeys:
     def _require_key(self, key: str) -> None:
         if self._placement.bundle is not None:
             raise Refused("This node has an issued identity and no key: issue it a new identity", 1000)
-        if not is_key(key):
+        if not is_valid_cluster_key(key):
             raise Refused("A key is 32 letters, digits and _", 1000)
 
-    def _set(self, key: str, other_key: str | None, *, is_new: bool = False) -> None:
+    def _set_keys(self, key: str, other_key: str | None, *, is_new: bool = False) -> None:
         if other_key is None:
             self._other_key_path.unlink(missing_ok=True)
         else:
@@ -175,7 +175,7 @@ class ClusterKeys:
         except (OSError, UnicodeDecodeError) as error:
             raise StoreError(str(path), "the other key cannot be read") from error
         for age, _, key in (line.strip().partition(" ") for line in lines):
-            if age not in ("new", "old") or not is_key(key):
+            if age not in ("new", "old") or not is_valid_cluster_key(key):
                 raise StoreError(
                     str(path), "it does not hold a key: move it away if no change of the key is under way"
                 )
@@ -202,7 +202,7 @@ class ClusterKeys:
             other = derive_authorities(self._other_key, cluster.name)
             nodes, issued = nodes + other.nodes.pem(), issued + other.issued.pem()
             if not self._other_is_new:
-                shown = leaf.certificate_pem + succession(both.nodes, other.nodes)
+                shown = leaf.certificate_pem + cross_sign_authority(both.nodes, other.nodes)
                 leaf = replace(leaf, certificate_pem=shown)
         files = write_identity(folder, nodes, issued, leaf)
         return Credentials(

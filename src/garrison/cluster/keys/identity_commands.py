@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.keys.cluster_keys import ClusterKeys
-from garrison.cluster.rpc.agents import agent_id
+from garrison.cluster.rpc.agents import normalize_agent_id
 from garrison.cluster.rpc.members import (
     AssignForWorker,
     ConfirmForWorker,
@@ -29,8 +29,8 @@ from garrison.coordination.identity.restricted_node_store import RestrictedNodeS
 from garrison.coordination.identity.restricted_nodes import (
     MAX_ISSUED,
     RestrictedNode,
+    engine_user_name,
     is_issuable_name,
-    user_of,
 )
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -72,7 +72,7 @@ class IdentityCommands:
     # -- identities --------------------------------------------------------------------------------------------------
 
     @handler
-    async def _issue(self, request: IssueIdentity) -> IssuedIdentity:
+    async def _issue_identity(self, request: IssueIdentity) -> IssuedIdentity:
         authorities = self._cluster_keys.credentials.authorities
         if authorities is None or not self._deps.config.cluster.present:
             raise Refused(
@@ -81,7 +81,7 @@ class IdentityCommands:
             )
         node, role = request.node, request.role
         addresses = list(request.addresses)
-        self._check(node, role, addresses)
+        self._validate_issue_request(node, role, addresses)
         before = self._restricted_nodes.of_node(node)
         if before and not request.replace:
             raise Refused(
@@ -99,14 +99,16 @@ class IdentityCommands:
         if role == "master":
             leaf = issue_leaf(authorities.nodes, node, role, addresses, self._entropy)
         else:
-            leaf = issue_leaf(authorities.issued, node, role, [], self._entropy, user=user_of(identity.id))
+            leaf = issue_leaf(
+                authorities.issued, node, role, [], self._entropy, user=engine_user_name(identity.id)
+            )
         await self._restricted_nodes.add(identity)
         for old in before:
             await self._restricted_nodes.revoke(old.id)
         log.info("Issued the identity %s to %s (%s)", identity.id, node, role)
         return IssuedIdentity(id=identity.id, bundle=encode_bundle(authorities, leaf).decode())
 
-    def _check(self, node: str, role: str, addresses: Sequence[str]) -> None:
+    def _validate_issue_request(self, node: str, role: str, addresses: Sequence[str]) -> None:
         if not is_issuable_name(node):
             raise Refused("The node's name has 1 to 64 letters, digits, '_' and '-'", 1000)
         if role not in ROLES:
@@ -119,36 +121,36 @@ class IdentityCommands:
             raise Refused("An address is not one that other nodes could reach", 1000)
 
     @handler
-    async def _identities(self, request: ListIdentities) -> Sequence[RestrictedNode]:
+    async def _list_identities(self, request: ListIdentities) -> Sequence[RestrictedNode]:
         return self._restricted_nodes.all()
 
     @handler
-    async def _revoke(self, request: RevokeIdentities) -> RevokedIdentities:
+    async def _revoke_identities(self, request: RevokeIdentities) -> RevokedIdentities:
         node = request.node
         if self._deps.link.node_name == node or self._cluster_keys.credentials.authorities is None:
             raise Refused("Revoke identities on a node that holds the cluster's key", 4000)
-        found = self._restricted_nodes.of_node(node)
-        if any(identity.role == "master" for identity in found):
+        identities = self._restricted_nodes.of_node(node)
+        if any(identity.role == "master" for identity in identities):
             raise Refused(
                 f"{node} has a master's identity, which is trusted as the key itself is: "
                 "only a new key excludes it",
                 4000,
             )
-        for identity in found:
+        for identity in identities:
             await self._restricted_nodes.revoke(identity.id)
             log.info("Revoked the identity %s of %s", identity.id, node)
-        if found:
+        if identities:
             await self._deps.status_table.marks.void(node)
-        return RevokedIdentities(revoked=[identity.id for identity in found])
+        return RevokedIdentities(revoked=[identity.id for identity in identities])
 
     # -- commands for nodes with an issued identity ---------
 
     @handler
-    async def _enroll_for(self, request: EnrollForWorker) -> EnrolledRecord:
-        agent = await self._deps.registry.enroll(self._order(request))
+    async def _enroll_for_worker(self, request: EnrollForWorker) -> EnrolledRecord:
+        agent = await self._deps.registry.enroll(self._build_new_agent(request))
         return EnrolledRecord(agent.id, agent.name, agent.ip, agent.key, agent.groups, agent.added_at)
 
-    def _order(self, request: EnrollForWorker) -> NewAgent:
+    def _build_new_agent(self, request: EnrollForWorker) -> NewAgent:
         name, groups = request.name, request.groups
         if not is_valid_name(name):
             raise Refused(f"Invalid agent name: {name}", 9005)
@@ -169,13 +171,13 @@ class IdentityCommands:
         )
 
     @handler
-    async def _confirm_for(self, request: ConfirmForWorker) -> Acknowledged:
-        await self._deps.registry.confirm_delivery(agent_id(request.id))
+    async def _confirm_key_delivery(self, request: ConfirmForWorker) -> Acknowledged:
+        await self._deps.registry.confirm_delivery(normalize_agent_id(request.id))
         return Acknowledged()
 
     @handler
     async def _default_group_for(self, request: AssignForWorker) -> Acknowledged:
         await self._deps.registry.assign_groups(
-            agent_id(request.id), self._first_groups(request.merged_sum or None)
+            normalize_agent_id(request.id), self._first_groups(request.merged_sum or None)
         )
         return Acknowledged()

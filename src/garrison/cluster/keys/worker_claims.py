@@ -25,7 +25,7 @@ RELEASED_WITHIN_S = 3.0
 """Time for the other node's answer."""
 
 
-async def may_take(
+async def may_claim_agent(
     identity: str,
     status_table: AgentStatusTable,
     link: ClusterLink,
@@ -41,7 +41,7 @@ async def may_take(
         return True
     if not is_live(status.node) or restricted_nodes.is_restricted(status.node):
         return True
-    return await _is_released(link, status.node, identity, CLAIM_WITHIN_S)
+    return await _request_agent_release(link, status.node, identity, CLAIM_WITHIN_S)
 
 
 class WorkerClaims:
@@ -75,21 +75,21 @@ class WorkerClaims:
                 known = decode_report(before.value)[0]
             except PeerError:  # the stored status is damaged, so any other one is better
                 known = None
-        checked = claims.checked_claim(known, claim, self._clock.now().timestamp())
+        checked = claims.validate_claim(known, claim, self._clock.now().timestamp())
         holder = claims.former_holder(known, claim)
-        if holder and not await self._releases(holder, claim.id):
+        if holder and not await self._try_release_agent(holder, claim.id):
             raise Refused(f"agent {claim.id} is connected to {holder}", 4000)
         return encode_status(checked, silent_s)
 
-    async def _releases(self, holder: str, identity: str) -> bool:
+    async def _try_release_agent(self, holder: str, identity: str) -> bool:
         if self._restricted_nodes.is_restricted(holder) or not self._is_live(holder):
             return True
         if holder == self._link.node_name:
             return await self._release(identity)
-        return await _is_released(self._link, holder, identity, RELEASED_WITHIN_S)
+        return await _request_agent_release(self._link, holder, identity, RELEASED_WITHIN_S)
 
 
-async def _is_released(link: ClusterLink, holder: str, identity: str, within_s: float) -> bool:
+async def _request_agent_release(link: ClusterLink, holder: str, identity: str, within_s: float) -> bool:
     try:
         return (await call_node(link, holder, ReleaseAgent(identity), within_s)).free
     except (CoordinationError, Refused):

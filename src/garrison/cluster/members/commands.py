@@ -28,7 +28,7 @@ class MemberCommands:
         self._membership = membership
 
     @handler
-    async def _dismiss(self, request: DismissNode) -> Acknowledged:
+    async def _dismiss_node(self, request: DismissNode) -> Acknowledged:
         node, deps = request.node, self._deps
         if deps.presence.is_live(node):
             raise Refused(f"Node {node!r} runs: stop it first", 1000)
@@ -40,19 +40,19 @@ class MemberCommands:
                 1000,
             )
         if not await deps.known_nodes.dismiss(node):
-            down = ", ".join(each.name for each in deps.known_nodes.absent()) or "none"
+            down = ", ".join(absent_node.name for absent_node in deps.known_nodes.absent()) or "none"
             raise Refused(f"Node {node!r} does not belong to the cluster. Nodes that are down: {down}", 1730)
         return Acknowledged()
 
     @handler
-    async def _plan(self, request: PlanMembers) -> MemberPlan:
+    async def _preview_member_change(self, request: PlanMembers) -> MemberPlan:
         self._deps.dispatcher.require_master()
-        return self._planned(request)
+        return self._build_plan(request)
 
     @handler
-    async def _change(self, request: ChangeMembers) -> MemberPlan:
+    async def _change_members(self, request: ChangeMembers) -> MemberPlan:
         self._deps.dispatcher.require_master()
-        plan = self._planned(request)
+        plan = self._build_plan(request)
         if plan.missing:
             raise Refused(f"No member runs at {', '.join(plan.missing)}: start it first", 1000)
         if plan.after != plan.before:
@@ -65,7 +65,7 @@ class MemberCommands:
         return plan
 
     @handler
-    async def _members(self, request: ShowMembers) -> MemberProgress:
+    async def _show_progress(self, request: ShowMembers) -> MemberProgress:
         self._deps.dispatcher.require_master()
         membership = self._membership
         return MemberProgress(
@@ -75,12 +75,12 @@ class MemberCommands:
             fault=membership.fault(),
         )
 
-    def _planned(self, request: PlanMembers | ChangeMembers) -> MemberPlan:
+    def _build_plan(self, request: PlanMembers | ChangeMembers) -> MemberPlan:
         config = self._deps.config.cluster
         if not config.present or config.disabled:
             raise Refused("This node is alone: it has no cluster whose members could change", 1000)
         change = MemberChange(join=request.join, leave=request.leave)
-        if wrong := [each for each in change.join if not is_host(each)]:
+        if wrong := [address for address in change.join if not is_host(address)]:
             raise Refused(f"{', '.join(map(repr, wrong))}: no address of a node", 1000)
         return members.plan_change(
             change, self._membership.current(), self._deps.presence.nodes(), self._deps.lease.holder()

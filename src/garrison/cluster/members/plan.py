@@ -1,7 +1,7 @@
 """The list of the engine's members, its changes, and the steps with which the master applies them. Pure.
 
     bucket `members`, key `now`: the list, and all lists before it
-    command ─▶ a new list ─▶ every node follows (ossec.conf, connection, engine) ─▶ the master: `next_step` until it fits
+    command ─▶ a new list ─▶ every node follows (ossec.conf, connection, engine) ─▶ the master: `plan_next_step`
 
 A node with a former list was down during the change, and follows. A node with any other list was edited by hand: it
 keeps its list and reports the difference.
@@ -47,38 +47,42 @@ def encode_list(members: MemberList) -> bytes:
 
 def decode_list(text: bytes) -> MemberList:
     """Return the list; `PeerError` for anything else. Unknown members are ignored."""
-    found = decode_record(text, MemberList)
-    for addresses in (*found.former, found.members):
+    member_list = decode_record(text, MemberList)
+    for addresses in (*member_list.former, member_list.members):
         if not 1 <= len(addresses) <= MAX_MEMBERS or len(addresses) == 2:
             raise PeerError("the list of members has an invalid length")
         if not all(map(is_host, addresses)) or len(set(addresses)) != len(addresses):
             raise PeerError("the list of members holds an invalid address")
-    return found
+    return member_list
 
 
-def changed(
+def build_next_member_list(
     before: MemberList | None, configured: Addresses, wanted: Addresses, who: str, at: float
 ) -> MemberList:
     """Return the next list. The first change uses `configured`, the list of this node, as the former one."""
     present = before.members if before is not None else configured
     former = before.former if before is not None else ()
-    kept = tuple(each for each in (present, *former) if set(each) != set(wanted))
+    kept = tuple(addresses for addresses in (present, *former) if set(addresses) != set(wanted))
     return MemberList(members=wanted, former=kept[:MAX_FORMER], who=who, at=at)
 
 
-def list_to_follow(own: Addresses, shared_list: MemberList | None) -> Addresses | None:
+def choose_list_to_follow(own: Addresses, shared_list: MemberList | None) -> Addresses | None:
     """Return the list that this node must use now; None when it keeps its own."""
     if shared_list is None or set(own) == set(shared_list.members):
         return None
-    return shared_list.members if any(set(own) == set(each) for each in shared_list.former) else None
+    return (
+        shared_list.members
+        if any(set(own) == set(former_members) for former_members in shared_list.former)
+        else None
+    )
 
 
-def is_foreign(own: Addresses, shared_list: MemberList | None) -> bool:
+def is_unknown_member_list(own: Addresses, shared_list: MemberList | None) -> bool:
     """Return True when the node's list is neither the present list nor a former one."""
     return (
         shared_list is not None
         and set(own) != set(shared_list.members)
-        and list_to_follow(own, shared_list) is None
+        and choose_list_to_follow(own, shared_list) is None
     )
 
 
@@ -119,7 +123,7 @@ def plan_change(
 ) -> MemberPlan:
     """Return the plan; `Refused` with the remedy when it is not possible."""
     names = {node_info.address: node_info.name for node_info in node_infos}
-    leaving = tuple(_member_of(word, present, node_infos) for word in change.leave)
+    leaving = tuple(_resolve_member_address(word, present, node_infos) for word in change.leave)
     for address in change.join:
         if not is_host(address):
             raise Refused(f"'{address[:60]}' is not an address", 1000)
@@ -159,7 +163,7 @@ _FROM_ONE = (
 )
 
 
-def _member_of(word: str, present: Addresses, node_infos: Sequence[NodeInfo]) -> str:
+def _resolve_member_address(word: str, present: Addresses, node_infos: Sequence[NodeInfo]) -> str:
     if word in present:
         return word
     for node_info in node_infos:
@@ -228,7 +232,7 @@ class Wait:
 Step = Replicate | RemoveMember | Wait
 
 
-def next_step(
+def plan_next_step(
     wanted: Addresses,
     node_infos: Sequence[NodeInfo],
     streams: Sequence[EngineStream],
@@ -247,17 +251,17 @@ def next_step(
     for stream in streams:
         if stream.replicas > target:
             return Replicate(stream.name, target)
-    if peers is not None and (step := _stray_step(members, streams, peers)) is not None:
+    if peers is not None and (step := _plan_step_for_unlisted_members(members, streams, peers)) is not None:
         return step
     for stream in streams:
         if stream.replicas < target:
             return Replicate(stream.name, target)
-    if unsettled := [stream.name for stream in streams if not _is_settled(stream, members, target)]:
+    if unsettled := [stream.name for stream in streams if not _is_fully_replicated(stream, members, target)]:
         return Wait(f"{len(unsettled)} of {len(streams)} tables are being copied")
     return None
 
 
-def _stray_step(
+def _plan_step_for_unlisted_members(
     members: set[str], streams: Sequence[EngineStream], peers: Sequence[EnginePeer]
 ) -> Step | None:
     """Return the step for members that the engine has and the list has not."""
@@ -274,6 +278,6 @@ def _stray_step(
     return RemoveMember(strays[0])
 
 
-def _is_settled(stream: EngineStream, members: set[str], target: int) -> bool:
+def _is_fully_replicated(stream: EngineStream, members: set[str], target: int) -> bool:
     keepers = stream.keepers
     return target == 1 or (len(keepers) >= target and all(keepers.values()) and set(keepers) <= members)

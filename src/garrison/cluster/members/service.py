@@ -98,7 +98,7 @@ class Membership:
         """Return the fault of this node's own list with its remedy; empty when there is none."""
         if self._fault:
             return self._fault
-        if members.is_foreign(self._current, self._shared_list):
+        if members.is_unknown_member_list(self._current, self._shared_list):
             assert self._shared_list is not None
             own, wanted = ", ".join(self._current), ", ".join(self._shared_list.members)
             return (
@@ -112,7 +112,9 @@ class Membership:
         bucket = await self._deps.link.bucket(BUCKET)
         entry = await bucket.get(KEY)
         before = members.decode_list(entry.value) if entry is not None else None
-        after = members.changed(before, self._current, wanted, who, self._clock.now().timestamp())
+        after = members.build_next_member_list(
+            before, self._current, wanted, who, self._clock.now().timestamp()
+        )
         if entry is None:
             await bucket.create(KEY, members.encode_list(after))
         else:
@@ -129,11 +131,11 @@ class Membership:
         bucket = await self._deps.link.bucket(BUCKET)
         async for change in bucket.watch(stop):
             if isinstance(change, BucketEntry):
-                await self._apply(change)
+                await self._apply_entry(change)
             elif isinstance(change, Removed):
                 self._shared_list = None
 
-    async def _apply(self, entry: BucketEntry) -> None:
+    async def _apply_entry(self, entry: BucketEntry) -> None:
         if entry.key != KEY:
             return
         try:
@@ -141,7 +143,7 @@ class Membership:
         except PeerError as error:
             log.error("The list of members is ignored: %s", error.reason)
             return
-        wanted = members.list_to_follow(self._current, self._shared_list)
+        wanted = members.choose_list_to_follow(self._current, self._shared_list)
         if wanted is None:
             if (fault := self.fault()) != "":
                 log.error("%s", fault)
@@ -164,24 +166,24 @@ class Membership:
             self._pending_reason = None
             return
         for _ in range(STEPS_AT_ONCE):
-            step = await self._next_step()
+            step = await self._find_next_step()
             if step is None or isinstance(step, Wait):
-                self._note(step)
+                self._record_pending_reason(step)
                 return
             try:
-                await self._take_step(step)
+                await self._execute_step(step)
             except CoordinationError as error:
-                self._note(Wait(str(error)))
+                self._record_pending_reason(Wait(str(error)))
                 return
 
-    async def _next_step(self) -> members.Step | None:
+    async def _find_next_step(self) -> members.Step | None:
         try:
-            streams, peers = await self._deps.link.streams(), await self._peers()
+            streams, peers = await self._deps.link.streams(), await self._fetch_engine_peers()
         except CoordinationError as error:
             return Wait(f"the engine does not report which members store its data: {error}")
-        return members.next_step(self._current, self._deps.presence.nodes(), streams, peers)
+        return members.plan_next_step(self._current, self._deps.presence.nodes(), streams, peers)
 
-    async def _peers(self) -> Sequence[CountedPeer] | None:
+    async def _fetch_engine_peers(self) -> Sequence[CountedPeer] | None:
         """Return the engine's own list of members; None without the cluster's key or without a connection to a
         member."""
         deps, credentials = self._deps, self._deps.cluster_keys.credentials
@@ -190,7 +192,7 @@ class Membership:
             return None
         return await deps.peers.all(member, credentials.authorities.nodes, credentials.files)
 
-    async def _take_step(self, step: Replicate | RemoveMember) -> None:
+    async def _execute_step(self, step: Replicate | RemoveMember) -> None:
         deps, credentials = self._deps, self._deps.cluster_keys.credentials
         if not deps.lease.is_held():
             return
@@ -202,10 +204,10 @@ class Membership:
         assert credentials.authorities is not None
         if member is not None:
             assert isinstance(step.peer, CountedPeer)
-            await deps.peers.take_out(step.peer, member, credentials.authorities.nodes, credentials.files)
+            await deps.peers.remove_peer(step.peer, member, credentials.authorities.nodes, credentials.files)
             log.info("The engine removed the member %s", step.peer.node or step.peer.id)
 
-    def _note(self, step: Wait | None) -> None:
+    def _record_pending_reason(self, step: Wait | None) -> None:
         why = step.why if step is not None else ""
         if why and why != self._pending_reason:
             log.info("The engine's members are not settled: %s", why)

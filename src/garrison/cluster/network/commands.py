@@ -26,7 +26,7 @@ class NetworkCommands:
         self._turn = asyncio.Lock()
 
     @handler
-    async def _survey(self, request: SurveyNetwork) -> Survey:
+    async def _survey_network(self, request: SurveyNetwork) -> Survey:
         deps, placement = self._deps, self._placement()
         live, absent = deps.presence.nodes(), tuple(deps.known_nodes.absent())
 

@@ -14,11 +14,11 @@ from dataclasses import replace
 from functools import partial
 
 from garrison.cluster.network.findings import BalancerProbe, Examination
-from garrison.cluster.network.host_addresses import in_parallel
+from garrison.cluster.network.host_addresses import run_in_parallel
 from garrison.cluster.network.placement import Placement, stand_in_address, temporary_identity
 from garrison.cluster.network.survey import PortUse, Survey, SurveyNetwork
 from garrison.cluster.network.survey_client import survey_members, with_agent_ports
-from garrison.cluster.status.commands import clock_offset
+from garrison.cluster.status.commands import measure_clock_offset
 from garrison.config.model import ManagerConfig
 from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import call_node, gather_answers
@@ -26,7 +26,7 @@ from garrison.coordination.identity.certificates import IdentityFiles
 from garrison.coordination.nats.probe_client import STEP_TIMEOUT_S, Prober, Reach, try_port
 from garrison.coordination.session import CONNECT_TIMEOUT_S
 from garrison.core.clock import Clock
-from garrison.core.connect import addresses_of
+from garrison.core.connect import resolve_blocking
 from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError
 from garrison.core.tasks import Stop, first_of, start
@@ -36,12 +36,14 @@ TRIES_PER_NODE = 4
 """Connections through a balancer for each live node, so that one that takes turns reaches every node."""
 
 
-def examine(config: ManagerConfig, placement: Placement, clock: Clock, entropy: Entropy) -> Examination:
+def examine_cluster(
+    config: ManagerConfig, placement: Placement, clock: Clock, entropy: Entropy
+) -> Examination:
     """Return all that this host can find out. A node that cannot be asked is named in `unasked`."""
-    return asyncio.run(_examine(config, placement, clock, entropy))
+    return asyncio.run(_collect_surveys(config, placement, clock, entropy))
 
 
-async def _examine(
+async def _collect_surveys(
     config: ManagerConfig, placement: Placement, clock: Clock, entropy: Entropy
 ) -> Examination:
     cluster = placement.cluster
@@ -56,7 +58,7 @@ async def _examine(
         }
         is_stopped = False
         if (local := placement.engine_addresses(placement.members)[1]) is not None:
-            stand_in = partial(prober.standing_in, stand_in_address(placement), name=cluster.node_name)
+            stand_in = partial(prober.answering_probes, stand_in_address(placement), name=cluster.node_name)
             if is_stopped := stack.enter_context(stand_in(cluster.port)):
                 stack.enter_context(stand_in(cluster.engine_port))
             else:
@@ -65,10 +67,12 @@ async def _examine(
                 engines |= {probe.node: local} if probe.node else {}
         is_restricted = placement.bundle is not None and placement.bundle.is_issued
         links = {
-            node: await stack.enter_async_context(_connected(address, cluster.port, files, clock, entropy))
+            node: await stack.enter_async_context(
+                _open_member_link(address, cluster.port, files, clock, entropy)
+            )
             for node, address in ({} if is_restricted else engines).items()
         }
-        examination = await _ask_nodes(own, links, clock)
+        examination = await _request_node_surveys(own, links, clock)
         live, absent = examination.live_nodes(), examination.absent_nodes()
         own = await asyncio.to_thread(with_agent_ports, own, live, absent, prober)
     return replace(examination, own=own, is_stopped=is_stopped, is_restricted=is_restricted)
@@ -85,7 +89,7 @@ def _own_port_faults(reach: Reach, port: int) -> list[str]:
 
 
 @contextlib.asynccontextmanager
-async def _connected(
+async def _open_member_link(
     address: str, port: int, files: IdentityFiles, clock: Clock, entropy: Entropy
 ) -> AsyncIterator[EngineLink]:
     """Yield a link to one member. If it is not connected in time, its calls fail with the reason."""
@@ -100,7 +104,7 @@ async def _connected(
         await running
 
 
-async def _ask_nodes(own: Survey, members: Mapping[str, EngineLink], clock: Clock) -> Examination:
+async def _request_node_surveys(own: Survey, members: Mapping[str, EngineLink], clock: Clock) -> Examination:
     """Ask each member through its own engine, and then the nodes that the members know."""
     first = await gather_answers(
         {node: call_node(link, node, SurveyNetwork()) for node, link in members.items()}
@@ -112,7 +116,7 @@ async def _ask_nodes(own: Survey, members: Mapping[str, EngineLink], clock: Cloc
     links = {**known, **members}
     surveys = {**first.answers, **second.answers}
     clocks = await gather_answers(
-        {node: clock_offset(partial(call_node, links[node], node), clock) for node in surveys}
+        {node: measure_clock_offset(partial(call_node, links[node], node), clock) for node in surveys}
     )
     failures = {**clocks.failures, **first.failures, **second.failures}
     return Examination(
@@ -144,4 +148,6 @@ def probe_balancer(host: str, agent_port: int, enroll_port: int, key: str, nodes
             closed=sum(isinstance(outcome, Exception) for outcome in outcomes) - silent,
         )
 
-    return list(in_parallel(lambda address: asyncio.run(through(address)), addresses_of(host)).values())
+    return list(
+        run_in_parallel(lambda address: asyncio.run(through(address)), resolve_blocking(host)).values()
+    )

@@ -12,7 +12,7 @@ import psutil
 
 from garrison.cluster.network.own_entry import HostView
 from garrison.config.sections.checks import is_loopback
-from garrison.core.connect import addresses_of
+from garrison.core.connect import resolve_blocking
 
 LOOPBACK = "127.0.0.1"
 DISTANT_ADDRESSES = ("198.51.100.1", "2001:db8:ffff::1")
@@ -25,16 +25,16 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 
 
-def in_parallel(call: Callable[[Item], Result], items: Iterable[Item]) -> dict[Item, Result]:
+def run_in_parallel(call: Callable[[Item], Result], items: Iterable[Item]) -> dict[Item, Result]:
     """Return the result of a blocking `call` for each different item, so that a silent peer delays no other."""
     distinct = list(dict.fromkeys(items))
     with ThreadPoolExecutor(MAX_AT_ONCE) as pool:
         return dict(zip(distinct, pool.map(call, distinct), strict=True))
 
 
-def view_host(names: Iterable[str]) -> HostView:
+def load_host_view(names: Iterable[str]) -> HostView:
     """Return this host's interfaces, and the addresses that it has for `names` now."""
-    return HostView(interface_addresses(), in_parallel(addresses_of, names))
+    return HostView(interface_addresses(), run_in_parallel(resolve_blocking, names))
 
 
 def interface_addresses() -> tuple[str, ...]:
@@ -58,8 +58,8 @@ def outward_address(towards: Iterable[str] = ()) -> str:
                 return str(probe.getsockname()[0])
         except OSError:
             continue
-    return next(filter(_reaches_others, interface_addresses()), LOOPBACK)
+    return next(filter(_is_routable, interface_addresses()), LOOPBACK)
 
 
-def _reaches_others(address: str) -> bool:
+def _is_routable(address: str) -> bool:
     return not is_loopback(address) and not ipaddress.ip_address(address).is_link_local

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from garrison.cluster.network.host_addresses import in_parallel, view_host
+from garrison.cluster.network.host_addresses import load_host_view, run_in_parallel
 from garrison.cluster.network.own_entry import closed_ipv6_ports
 from garrison.cluster.network.placement import Placement
 from garrison.cluster.network.survey import Path, PortUse, Survey
@@ -13,7 +13,7 @@ from garrison.config.model import EVERYWHERE, ManagerConfig
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.nats.probe_client import PortProbe, Prober, try_port
 from garrison.core import version
-from garrison.core.connect import addresses_of
+from garrison.core.connect import resolve_blocking
 
 _Port = tuple[str, PortUse, int]
 
@@ -25,8 +25,12 @@ def survey_members(config: ManagerConfig, placement: Placement, prober: Prober) 
     ports = [(entry, PortUse.NODES, cluster.port) for entry in others]
     if placement.own is not None:
         ports += [(entry, PortUse.MEMBERS, cluster.engine_port) for entry in others]
-    resolved = in_parallel(addresses_of, others)
-    faults = (placement.doubt, closed_ipv6_ports(config, placement.address), _narrow_bind(placement))
+    resolved = run_in_parallel(resolve_blocking, others)
+    faults = (
+        placement.doubt,
+        closed_ipv6_ports(config, placement.address),
+        _describe_loopback_bind_problem(placement),
+    )
     return Survey(
         node=cluster.node_name,
         version=version.GARRISON,
@@ -35,7 +39,7 @@ def survey_members(config: ManagerConfig, placement: Placement, prober: Prober) 
         own=placement.own,
         members=placement.members,
         resolved=resolved,
-        paths=_probe(ports, resolved, prober),
+        paths=_probe_ports(ports, resolved, prober),
         faults=[fault for fault in faults if fault],
     )
 
@@ -50,28 +54,28 @@ def with_agent_ports(
     others = [node for node in live if node.name != survey.node and node.refreshed_at and not node.closed]
     ports = [(node.address, PortUse.AGENTS, node.agent_port) for node in others if node.serves_agents]
     ports += [(node.address, PortUse.ENROLLMENT, node.enroll_port) for node in others if node.can_enroll]
-    resolved = {**in_parallel(addresses_of, (node.address for node in others)), **survey.resolved}
-    paths = [*survey.paths, *_probe(ports, resolved, prober)]
+    resolved = {**run_in_parallel(resolve_blocking, (node.address for node in others)), **survey.resolved}
+    paths = [*survey.paths, *_probe_ports(ports, resolved, prober)]
     return replace(survey, resolved=resolved, paths=paths, live=live, absent=absent)
 
 
-def _probe(ports: Sequence[_Port], resolved: Mapping[str, Sequence[str]], prober: Prober) -> list[Path]:
+def _probe_ports(ports: Sequence[_Port], resolved: Mapping[str, Sequence[str]], prober: Prober) -> list[Path]:
     def probe_one(place: tuple[_Port, str]) -> PortProbe:
         (_, use, port), address = place
         if use in (PortUse.AGENTS, PortUse.ENROLLMENT):
             return try_port(address, port)
         return prober.probe_engine(address, port, with_pings=use is PortUse.NODES)
 
-    probes = in_parallel(probe_one, [(port, address) for port in ports for address in resolved[port[0]]])
+    probes = run_in_parallel(probe_one, [(port, address) for port in ports for address in resolved[port[0]]])
     return [Path(target, use, probe) for ((target, use, _), _), probe in probes.items()]
 
 
-def _narrow_bind(placement: Placement) -> str:
+def _describe_loopback_bind_problem(placement: Placement) -> str:
     """Return the fault of a member that listens on a name of loopback, which no worker on another host reaches."""
     bind = placement.listens_on
     if placement.own is None or bind in EVERYWHERE:
         return ""
-    view = view_host([bind])
+    view = load_host_view([bind])
     if not view.is_loopback(bind) or bind in view.resolved[bind]:
         return ""
     return f"<bind_addr> {bind} is {view.resolved[bind][0]} here, which no other host reaches: write 0.0.0.0"

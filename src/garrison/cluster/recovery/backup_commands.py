@@ -53,14 +53,14 @@ class BackupCommands:
         )
 
     @handler
-    async def _take_over(self, request: ImportAgents) -> ImportOutcome:
+    async def _handle_import_request(self, request: ImportAgents) -> ImportOutcome:
         is_tried = request.is_tried
         async with self._lock:
             takeover = await asyncio.to_thread(load_takeover, self._deps.home)
             if takeover is None:
                 raise Refused(f"No agents wait in {self._deps.home.takeover}", 1000)
             try:
-                plan = await self._import(takeover, is_tried=is_tried)
+                plan = await self._import_keys(takeover, is_tried=is_tried)
             finally:
                 await asyncio.to_thread(drop_takeover, self._deps.home)
         return ImportOutcome(
@@ -71,7 +71,7 @@ class BackupCommands:
             fault_count=len(plan.faults),
         )
 
-    async def take_waiting(self, stop: Stop) -> None:
+    async def import_pending_agents(self, stop: Stop) -> None:
         """Import agents that were there before the start. Return when they are in the registry, or at `stop`.
 
         The agents' ports open afterwards, because an agent with an unknown key would enroll again.
@@ -79,8 +79,8 @@ class BackupCommands:
         while self._may_write and not stop.is_set():
             try:
                 async with self._lock:
-                    await self._take_staged()
-                    await self._take_found()
+                    await self._import_staged_agents()
+                    await self._import_existing_key_file()
                 self.fault = ""
                 return
             except (CoordinationError, StoreError) as error:
@@ -88,13 +88,13 @@ class BackupCommands:
                 log.error("%s; the agents' ports stay closed until then", self.fault)
                 await pause(self._clock, RETRY_S, stop)
 
-    async def _take_staged(self) -> None:
+    async def _import_staged_agents(self) -> None:
         takeover = await asyncio.to_thread(load_takeover, self._deps.home)
         if takeover is not None:
-            _report(await self._import(takeover, is_tried=False))
+            _log_import_result(await self._import_keys(takeover, is_tried=False))
             await asyncio.to_thread(drop_takeover, self._deps.home)
 
-    async def _take_found(self) -> None:
+    async def _import_existing_key_file(self) -> None:
         """Import a key file from before the first start into a new cluster.
 
         An existing cluster may have removed some of these agents on purpose, so there the operator decides.
@@ -103,9 +103,9 @@ class BackupCommands:
         if path is None:
             return
         takeover = Takeover(keys=keys_text(await asyncio.to_thread(path.read_bytes)), groups={})
-        plan = await self._import(takeover, is_tried=not is_new)
+        plan = await self._import_keys(takeover, is_tried=not is_new)
         if is_new:
-            _report(plan)
+            _log_import_result(plan)
             if not plan.faults:
                 await asyncio.to_thread(path.unlink, missing_ok=True)
         elif plan.live:
@@ -115,13 +115,13 @@ class BackupCommands:
             )
             log.warning("%s", self.left)
 
-    async def _import(self, takeover: Takeover, *, is_tried: bool) -> ImportPlan:
+    async def _import_keys(self, takeover: Takeover, *, is_tried: bool) -> ImportPlan:
         return await self._deps.registry.import_keys(
             takeover.keys, "client.keys", takeover.groups, is_tried=is_tried
         )
 
 
-def _report(plan: ImportPlan) -> None:
+def _log_import_result(plan: ImportPlan) -> None:
     log.info("Took over %d agents; %d were registered already.", len(plan.live), plan.present)
     for fault in plan.faults[:MAX_FAULTS]:
         log.warning("%s", fault)

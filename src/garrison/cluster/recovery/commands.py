@@ -11,10 +11,10 @@ from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.recovery.plan import (
     PushedCopy,
     Snapshot,
-    is_alarmed,
-    lost_copies,
-    restored_version,
-    source_of,
+    build_restored_version,
+    choose_restore_source,
+    find_copies_of_lost_tables,
+    has_data_lost_by_engine,
 )
 from garrison.cluster.recovery.stores import AGENTS, FILES, NEWER_USERS_KEY, PUSHED, STORES, USERS, DataStore
 from garrison.cluster.rpc.recovery import (
@@ -44,7 +44,7 @@ from garrison.core.entropy import Entropy
 from garrison.core.errors import CoordinationError, GarrisonError, KeyTaken, Refused, StoreError
 from garrison.core.rpc import Acknowledged
 from garrison.filesync.manifest import COMPLETE
-from garrison.registry.recovery_store import plan_from, write_back
+from garrison.registry.recovery_store import plan_from_bucket, restore_agents
 from garrison.registry.sync import TABLE_KEY
 
 TAKEN_WITHIN_S = 60.0
@@ -85,7 +85,7 @@ class _Recovery:
 
     def source(self, store: DataStore) -> str:
         """Return the name of the node that restores the store; empty when none does."""
-        snapshot = source_of(store, self.snapshots)
+        snapshot = choose_restore_source(store, self.snapshots)
         return snapshot.node if snapshot is not None else ""
 
 
@@ -117,16 +117,16 @@ class RecoveryCommands:
             AGENTS: self._recover_agents,
             FILES: self._recover_files,
             USERS: self._recover_users,
-            PUSHED: self._recover_pushed,
+            PUSHED: self._recover_pushed_config,
         }
 
     @handler
     async def _recover(self, request: RecoverCluster) -> RecoveryOutcome:
         if not self._may_write:
             raise Refused("This node has an issued identity: ask a node that holds the key", 4000)
-        answers, silent = await self._snapshots()
+        answers, silent = await self._gather_snapshots()
         recovery = _Recovery(request, list(answers.values()))
-        await self._carry_out(recovery)
+        await self._recover_stores(recovery)
         return RecoveryOutcome(
             snapshots=recovery.snapshots,
             silent=sorted(silent),
@@ -136,16 +136,16 @@ class RecoveryCommands:
             agents=recovery.agents,
             files=recovery.files,
             pushed=max((snapshot.pushed for snapshot in recovery.snapshots), default=0),
-            late=[] if request.is_tried else await self._wait(),
+            late=[] if request.is_tried else await self._wait_for_nodes_to_load(),
         )
 
-    async def _carry_out(self, recovery: _Recovery) -> None:
+    async def _recover_stores(self, recovery: _Recovery) -> None:
         for store in STORES:
             if store.is_recovered:
                 await self.steps[store](recovery)
         if not recovery.asked.is_tried:  # last, because the nodes give up their copies now
             for store, key in ((AGENTS, TABLE_KEY), (FILES, COMPLETE)):
-                if lost := lost_copies(store, recovery.snapshots):
+                if lost := find_copies_of_lost_tables(store, recovery.snapshots):
                     await renew_table(
                         await self._deps.link.bucket(store.buckets[0]), key, lost, self._entropy
                     )
@@ -160,11 +160,11 @@ class RecoveryCommands:
         if not (has_compared and deps.shared.manifest.table and deps.shared.settled.is_set()):
             return False
         has_users = users is None or await users.is_in_engine()
-        snapshot = await self._own_snapshot(ShowOwnSnapshot())
-        if not is_alarmed(snapshot):
+        snapshot = await self._build_local_snapshot(ShowOwnSnapshot())
+        if not has_data_lost_by_engine(snapshot):
             return has_users and deps.shared.planner.copy.table.id == deps.shared.manifest.table.id
         if snapshot != self._restored:  # else the parts have not read the restored tables yet
-            await self._carry_out(_Recovery(RecoverCluster(asked_by="founder"), [snapshot]))
+            await self._recover_stores(_Recovery(RecoverCluster(asked_by="founder"), [snapshot]))
             self._restored = snapshot
         return False
 
@@ -195,24 +195,24 @@ class RecoveryCommands:
             if await bucket.get(NEWER_USERS_KEY) is not None:
                 await bucket.put(NEWER_USERS_KEY, b"{}")
 
-    async def _wait(self) -> list[str]:
+    async def _wait_for_nodes_to_load(self) -> list[str]:
         """Return the nodes that have not loaded the engine's data in time. Usually it takes two seconds."""
         until = self._clock.monotonic() + TAKEN_WITHIN_S
         while True:
-            found, _ = await self._snapshots()
-            late = sorted(name for name, each in found.items() if is_alarmed(each))
+            snapshots, _ = await self._gather_snapshots()
+            late = sorted(name for name, snapshot in snapshots.items() if has_data_lost_by_engine(snapshot))
             if not late or self._clock.monotonic() >= until:
                 return late
             await self._clock.sleep(CHECK_EVERY_S)
 
-    async def _recover_pushed(self, recovery: _Recovery) -> None:
+    async def _recover_pushed_config(self, recovery: _Recovery) -> None:
         """Restore the newest pushed configuration. An accepted loss gives the engine's version a higher number."""
         nodes = [snapshot.node for snapshot in recovery.snapshots if snapshot.pushed]
         if not nodes or recovery.asked.is_tried:
             return
         copies = [await self._ask(node, ShowOwnPushed()) for node in nodes]
         who = f"{recovery.asked.asked_by}@{self._deps.link.node_name}"
-        version = restored_version(copies, who, self._clock.now().timestamp())
+        version = build_restored_version(copies, who, self._clock.now().timestamp())
         if recovery.asked.accept_loss:
             kept = self._pushed.newest()
             version = replace(
@@ -226,7 +226,7 @@ class RecoveryCommands:
         with suppress(KeyTaken):  # the command was given twice
             await bucket.create(f"{version.number:06d}", encode_version(version))
 
-    async def _snapshots(self) -> Gathered[Snapshot]:
+    async def _gather_snapshots(self) -> Gathered[Snapshot]:
         """Return the snapshots of the live nodes.
 
         Nodes with an issued identity are not asked, because they may not provide the keys of other nodes' agents.
@@ -241,7 +241,7 @@ class RecoveryCommands:
     # -- on the node with the snapshot ----------------------------------------------------------------------------
 
     @handler
-    async def _own_snapshot(self, request: ShowOwnSnapshot) -> Snapshot:
+    async def _build_local_snapshot(self, request: ShowOwnSnapshot) -> Snapshot:
         registry, shared = self._deps.registry, self._deps.shared
         agents, users = registry.sync.copy(), self._users()
         copies = {
@@ -266,18 +266,18 @@ class RecoveryCommands:
         )
 
     @handler
-    async def _own_pushed(self, request: ShowOwnPushed) -> PushedCopy:
+    async def _get_local_pushed_config(self, request: ShowOwnPushed) -> PushedCopy:
         return await self._pushed.copy()
 
     @handler
     async def _restore_agents(self, request: RestoreAgents) -> RestoredAgents:
         try:
             bucket, records = await self._deps.link.bucket("agents"), self._deps.registry.records()
-            plan = await (plan_from if request.is_tried else write_back)(
+            plan = await (plan_from_bucket if request.is_tried else restore_agents)(
                 bucket, records, self._deps.registry.sync.copy()
             )
         except CoordinationError as error:
-            raise self._failed(error) from error
+            raise self._to_refusal(error) from error
         return RestoredAgents(
             restored=sum(not agent.removed for agent in plan.add),
             present=plan.present,
@@ -291,15 +291,15 @@ class RecoveryCommands:
         try:
             return RestoredFiles(restored=await self._deps.shared.publish_all(is_tried=request.is_tried))
         except (CoordinationError, StoreError) as error:
-            raise self._failed(error) from error
+            raise self._to_refusal(error) from error
 
     @handler
     async def _restore_users(self, request: RestoreUsers) -> Acknowledged:
-        return await self._with_users(lambda users: users.restore())
+        return await self._run_on_user_store(lambda users: users.restore())
 
     @handler
     async def _give_up_users(self, request: GiveUpUsers) -> Acknowledged:
-        return await self._with_users(lambda users: users.give_up())
+        return await self._run_on_user_store(lambda users: users.give_up())
 
     @handler
     async def _export_users(self, request: ExportUsers) -> UsersExport:
@@ -318,17 +318,17 @@ class RecoveryCommands:
         try:
             return await users.import_saved(is_tried=request.is_tried, is_replacing=request.is_replacing)
         except (CoordinationError, StoreError) as error:
-            raise self._failed(error) from error
+            raise self._to_refusal(error) from error
 
-    async def _with_users(self, work: Callable[[Users], Awaitable[None]]) -> Acknowledged:
+    async def _run_on_user_store(self, work: Callable[[Users], Awaitable[None]]) -> Acknowledged:
         try:
             if (users := self._users()) is not None:
                 await work(users)
         except CoordinationError as error:
-            raise self._failed(error) from error
+            raise self._to_refusal(error) from error
         return Acknowledged()
 
-    def _failed(self, error: GarrisonError) -> Refused:
+    def _to_refusal(self, error: GarrisonError) -> Refused:
         """Return a refusal, because only the text of a refusal reaches another node."""
         return Refused(f"{self._deps.link.node_name}: {error}: run the command again", 3018)
 

@@ -72,15 +72,15 @@ class PushedCopy:
     own: PushedText
 
 
-def is_alarmed(snapshot: Snapshot) -> bool:
+def has_data_lost_by_engine(snapshot: Snapshot) -> bool:
     """Return True when the node has data that the engine lost."""
     return bool(snapshot.agents_alarm or snapshot.files_alarm or snapshot.users_alarm or snapshot.pushed)
 
 
-def source_of(store: DataStore, snapshots: Sequence[Snapshot]) -> Snapshot | None:
+def choose_restore_source(store: DataStore, snapshots: Sequence[Snapshot]) -> Snapshot | None:
     """Return the node with the newest copy of a lost store; None when there is nothing to restore."""
     kept = [snapshot for snapshot in snapshots if snapshot.alarm_of(store)]
-    rivals = lost_copies(store, snapshots)
+    rivals = find_copies_of_lost_tables(store, snapshots)
     largest: dict[str, int] = {}
     for snapshot in kept:
         table = snapshot.copy_of(store).table.id
@@ -99,14 +99,14 @@ def source_of(store: DataStore, snapshots: Sequence[Snapshot]) -> Snapshot | Non
     return max(newest, key=rank, default=None)
 
 
-def lost_copies(store: DataStore, snapshots: Sequence[Snapshot]) -> list[TableCopy]:
+def find_copies_of_lost_tables(store: DataStore, snapshots: Sequence[Snapshot]) -> list[TableCopy]:
     """Return the origins of all copies of the store that come from a lost table; empty without any alarm."""
     kept = [snapshot.copy_of(store) for snapshot in snapshots if snapshot.alarm_of(store)]
     former = [snapshot.former[store.name] for snapshot in snapshots if store.name in snapshot.former]
     return kept + former if kept else []
 
 
-def restored_version(copies: Iterable[PushedCopy], who: str, at: float) -> ConfigVersion:
+def build_restored_version(copies: Iterable[PushedCopy], who: str, at: float) -> ConfigVersion:
     """Return the newest version of all copies, with the texts of all nodes that have it. `copies` is not empty."""
     newest = max(copies := list(copies), key=lambda copy: copy.number)
     same = sorted((copy for copy in copies if copy.number == newest.number), key=lambda copy: copy.node)

@@ -165,12 +165,12 @@ def cluster_paths() -> list[str]:
     return [path for store in STORES if store.is_of_cluster for path in store.paths]
 
 
-def not_saved() -> list[DataStore]:
+def list_stores_without_backup() -> list[DataStore]:
     """Return the stores that matter to an operator and that a backup lacks."""
     return [store for store in STORES if store.remedy and not store.is_saved]
 
 
-def not_recovered() -> list[DataStore]:
+def list_unrecoverable_stores() -> list[DataStore]:
     """Return the stores that matter to an operator and that are gone with the engine's data."""
     return [store for store in STORES if store.remedy and store.buckets and not store.is_recovered]
 

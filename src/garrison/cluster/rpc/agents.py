@@ -22,11 +22,11 @@ MAX_IN_A_CALL = 500
 
 
 AgentId = Annotated[str, text_limit(8)]
-"""An id as a person typed it; `agent_id` returns its usual form."""
+"""An id as a person typed it; `normalize_agent_id` returns its usual form."""
 Seconds = Annotated[int, Meta(ge=0, le=10**9)]
 
 
-def agent_id(text: str) -> str:
+def normalize_agent_id(text: str) -> str:
     """Return the id with at least three digits; `Refused` with the stock tools' text when it is no number."""
     if not (text.isascii() and text.isdigit()):
         raise Refused(f"invalid literal for int() with base 10: '{text}'")

@@ -36,18 +36,18 @@ from garrison.cluster.settings.versions import (
     ConfigCheckResult,
     ConfigVersion,
     UsedVersion,
-    before,
-    changed,
     decode_version,
-    difference,
+    diff_versions,
     encode_version,
     has_same_texts,
     layers_for,
-    surplus,
+    rollback_target,
+    versions_to_prune,
+    with_text,
 )
 from garrison.config.model import ManagerConfig
 from garrison.config.reader import Loaded, load_candidate
-from garrison.config.sections.reading import unrepaired
+from garrison.config.sections.reading import find_new_tolerated_errors
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
 from garrison.core.errors import (
@@ -92,64 +92,73 @@ class ConfigCommands:
     # -- tools -------------------------------------------------------------------------------------------------------
 
     @handler
-    async def _push(self, request: PushConfig) -> PushOutcome:
-        return await self._deps.dispatcher.call_master(StoreConfig(**asdict(request), who=self._who(request)))
+    async def _push_config(self, request: PushConfig) -> PushOutcome:
+        return await self._deps.dispatcher.call_master(
+            StoreConfig(**asdict(request), who=self._format_author(request))
+        )
 
     @handler
     async def _rollback(self, request: RollBackConfig) -> PushOutcome:
-        versions = await self._versions()
+        versions = await self._load_versions()
         if request.version is None and not versions:
             raise Refused("Nothing has been pushed yet", 1000)
-        number = _wanted(versions, request.version, before(versions)).number
-        question = StoreConfig(message=request.message, who=self._who(request), back_to=number)
+        number = _find_version(versions, request.version, rollback_target(versions)).number
+        question = StoreConfig(message=request.message, who=self._format_author(request), back_to=number)
         return await self._deps.dispatcher.call_master(question)
 
-    def _who(self, request: SignedRequest[PushOutcome]) -> str:
+    def _format_author(self, request: SignedRequest[PushOutcome]) -> str:
         return f"{request.asked_by}@{self._deps.link.node_name}"
 
     @handler
-    async def _history(self, request: ListConfigVersions) -> Sequence[ListedVersion]:
+    async def _list_versions(self, request: ListConfigVersions) -> Sequence[ListedVersion]:
         return [
-            ListedVersion(each.number, each.who, each.at, each.message, sorted(each.nodes), each.back_to)
-            for each in await self._versions()
+            ListedVersion(
+                version.number,
+                version.who,
+                version.at,
+                version.message,
+                sorted(version.nodes),
+                version.back_to,
+            )
+            for version in await self._load_versions()
         ]
 
     @handler
-    async def _show(self, request: ShowConfig) -> ConfigVersion:
-        versions = await self._versions()
+    async def _show_version(self, request: ShowConfig) -> ConfigVersion:
+        versions = await self._load_versions()
         if not versions:
             raise Refused("Nothing has been pushed yet", 1000)
-        return _wanted(versions, request.version, versions[0].number)
+        return _find_version(versions, request.version, versions[0].number)
 
     @handler
-    async def _diff(self, request: CompareVersions) -> VersionDifference:
-        versions = await self._versions()
+    async def _diff_versions(self, request: CompareVersions) -> VersionDifference:
+        versions = await self._load_versions()
         if not versions:
             raise Refused("Nothing has been pushed yet", 1000)
-        new = _wanted(versions, request.new, versions[0].number)
+        new = _find_version(versions, request.new, versions[0].number)
         earlier = next((version.number for version in versions if version.number < new.number), 0)
-        return VersionDifference(text=difference(_wanted(versions, request.old, earlier), new))
+        return VersionDifference(text=diff_versions(_find_version(versions, request.old, earlier), new))
 
-    async def _versions(self) -> list[ConfigVersion]:
-        found = []
+    async def _load_versions(self) -> list[ConfigVersion]:
+        versions = []
         for entry in await (await self._deps.link.bucket(BUCKET)).entries():
             try:
-                found.append(decode_version(entry.key, entry.value))
+                versions.append(decode_version(entry.key, entry.value))
             except PeerError as error:
                 log.warning("Version %s ignored: %s", printable(entry.key, 20), error.reason)
-        return sorted(found, key=lambda version: -version.number)
+        return sorted(versions, key=lambda version: -version.number)
 
     # -- the master --------------------------------------------------------------------------------------------------
 
     @handler
-    async def _store(self, request: StoreConfig) -> PushOutcome:
+    async def _store_config(self, request: StoreConfig) -> PushOutcome:
         async with self._lock:
             self._deps.dispatcher.require_master()
-            versions = await self._versions()
+            versions = await self._load_versions()
             newest = versions[0] if versions else NOTHING
-            wanted = self._candidate(request, versions)
+            wanted = self._build_candidate_version(request, versions)
             if has_same_texts(wanted, newest):
-                await self._confirm(newest)
+                await self._wait_until_version_in_use(newest)
                 return PushOutcome(newest.number, changed=False, needs_restart={})
             needs = await self._check_everywhere(wanted)
             if request.dry_run:
@@ -160,11 +169,11 @@ class ConfigCommands:
             log.info("Configuration version %d pushed by %s", version.number, printable(version.who, 100))
             return PushOutcome(version.number, changed=True, needs_restart=needs)
 
-    def _candidate(self, request: StoreConfig, versions: list[ConfigVersion]) -> ConfigVersion:
+    def _build_candidate_version(self, request: StoreConfig, versions: list[ConfigVersion]) -> ConfigVersion:
         """Return the requested version, still without a number."""
         message, who = request.message, request.who
         if request.back_to is not None:
-            wanted = _wanted(versions, request.back_to, 0)
+            wanted = _find_version(versions, request.back_to, 0)
             message = message or (
                 f"back to version {wanted.number}" if wanted.number else "nothing is pushed"
             )
@@ -175,7 +184,7 @@ class ConfigCommands:
             raise Refused(f"Nothing was changed: no node {', '.join(away)[:300]} is there", 1730)
         if not text.strip() and not is_removed:
             raise Refused("Nothing was changed: the text has no sections", 1000)
-        wanted = changed(versions[0] if versions else NOTHING, "" if is_removed else text, nodes)
+        wanted = with_text(versions[0] if versions else NOTHING, "" if is_removed else text, nodes)
         if len(encode_version(wanted)) > MAX_TOGETHER or len(wanted.nodes) > MAX_NODES:
             raise Refused("Nothing was changed: all pushed texts together would be too long", 1000)
         return replace(wanted, who=who, message=message)
@@ -183,7 +192,9 @@ class ConfigCommands:
     async def _check_everywhere(self, wanted: ConfigVersion) -> dict[str, list[str]]:
         """Return node -> sections that need a restart; `Refused` with the faults of all nodes."""
         node_infos = self._deps.presence.nodes()
-        answers = await asyncio.gather(*(self._check_on(node_info.name, wanted) for node_info in node_infos))
+        answers = await asyncio.gather(
+            *(self._validate_on_node(node_info.name, wanted) for node_info in node_infos)
+        )
         faults = [
             f"{node_info.name}: {printable(fault, 1000)}"
             for node_info, answer in zip(node_infos, answers, strict=True)
@@ -197,7 +208,7 @@ class ConfigCommands:
             if answer.needs_restart
         }
 
-    async def _check_on(self, node: str, wanted: ConfigVersion) -> ConfigCheckResult:
+    async def _validate_on_node(self, node: str, wanted: ConfigVersion) -> ConfigCheckResult:
         try:
             return await self._deps.dispatcher.ask(node, CheckConfig(wanted.text, wanted.nodes.get(node, "")))
         except (CoordinationError, Refused) as error:
@@ -218,10 +229,10 @@ class ConfigCommands:
             entry = await bucket.get(key)  # the answer may be lost although the version is stored
             if entry is None or entry.value != value:
                 raise
-        await self._forget(surplus([version, *versions]))
+        await self._delete_versions(versions_to_prune([version, *versions]))
         return version
 
-    async def _forget(self, versions: list[ConfigVersion]) -> None:
+    async def _delete_versions(self, versions: list[ConfigVersion]) -> None:
         """Remove versions. After an error, the next push removes them."""
         try:
             for old in versions:
@@ -229,12 +240,13 @@ class ConfigCommands:
         except CoordinationError as error:
             log.warning("Old versions of the pushed configuration are still kept: %s", error)
 
-    async def _confirm(self, newest: ConfigVersion) -> None:
+    async def _wait_until_version_in_use(self, newest: ConfigVersion) -> None:
         """Wait until all nodes use the newest version, because an earlier push may have been interrupted. Nothing is
         restored."""
         if newest.number and (late := await self._wait_until_used(newest)):
             raise Refused(
-                f"Version {newest.number} is the newest, but not every node uses it: {_reasons(late)}", 1000
+                f"Version {newest.number} is the newest, but not every node uses it: {_format_node_errors(late)}",
+                1000,
             )
 
     async def _wait_until_used(self, version: ConfigVersion) -> dict[str, str]:
@@ -246,7 +258,7 @@ class ConfigCommands:
         until = self._clock.monotonic() + TAKEN_WITHIN_S
         while late:
             names = list(late)
-            words = await asyncio.gather(*(self._reason_unused(name, version) for name in names))
+            words = await asyncio.gather(*(self._explain_unused_version(name, version) for name in names))
             late = {name: why for name, why in zip(names, words, strict=True) if why}
             is_over = self._clock.monotonic() >= until
             if not late or is_over or any(why.startswith("version ") for why in late.values()):
@@ -254,7 +266,7 @@ class ConfigCommands:
             await self._clock.sleep(CHECK_EVERY_S)
         return {name: why for name, why in late.items() if self._deps.presence.is_live(name)}
 
-    async def _reason_unused(self, node: str, version: ConfigVersion) -> str:
+    async def _explain_unused_version(self, node: str, version: ConfigVersion) -> str:
         """Return why the node does not use the version; empty when it does."""
         try:
             taken = await self._deps.dispatcher.ask(node, ShowUsedVersion())
@@ -271,17 +283,19 @@ class ConfigCommands:
         message = f"restored, because not every node used version {failed.number}"
         wanted = replace(former, who="garrison", message=message, back_to=former.number)
         try:
-            back = await self._write(await self._versions(), wanted)
+            back = await self._write(await self._load_versions(), wanted)
         except GarrisonError as error:
             raise Refused(
-                f"Not every node could take version {failed.number} ({_reasons(late)}), and the former one could not be "
+                f"Not every node could take version {failed.number} ({_format_node_errors(late)}), "
+                "and the former one could not be "
                 f"restored: {error}. Run: garrison cluster config rollback {former.number}",
                 1000,
             ) from error
         still = await self._wait_until_used(back)
-        more = f"; not yet back: {_reasons(still)}" if still else ""
+        more = f"; not yet back: {_format_node_errors(still)}" if still else ""
         raise Refused(
-            f"The former version was restored, because not every node could take the new one: {_reasons(late)}{more}",
+            f"The former version was restored, because not every node could take the new one: "
+            f"{_format_node_errors(late)}{more}",
             1000,
         )
 
@@ -294,10 +308,12 @@ class ConfigCommands:
         try:
             loaded = await asyncio.to_thread(load_candidate, self._deps.home, layers_for(candidate, node))
             pushed = [
-                fault for fault in unrepaired(loaded.warnings) if fault.path != str(self._deps.home.conf)
+                fault
+                for fault in find_new_tolerated_errors(loaded.warnings)
+                if fault.path != str(self._deps.home.conf)
             ]
             faults = loaded.refused or tuple(map(str, pushed))
-            faults = faults or await asyncio.to_thread(self._ruleset_faults, loaded)
+            faults = faults or await asyncio.to_thread(self._find_new_ruleset_errors, loaded)
         except ConfigError as error:
             faults = tuple(str(fault) for fault in error.faults if not fault.is_warning)
         if faults:
@@ -310,7 +326,7 @@ class ConfigCommands:
         ]
         return ConfigCheckResult(faults=(), needs_restart=tuple(needs))
 
-    def _ruleset_faults(self, loaded: Loaded[ManagerConfig]) -> tuple[str, ...]:
+    def _find_new_ruleset_errors(self, loaded: Loaded[ManagerConfig]) -> tuple[str, ...]:
         """Return the faults that the texts would add to the ruleset."""
         there, here = loaded.config, self._deps.config
         if (there.ruleset, there.alerts) == (here.ruleset, here.alerts):
@@ -320,11 +336,11 @@ class ConfigCommands:
         return tuple(fault for fault in faults if fault not in known)
 
     @handler
-    async def _used_version(self, request: ShowUsedVersion) -> UsedVersion:
+    async def _show_used_version(self, request: ShowUsedVersion) -> UsedVersion:
         return self._pushed.state()
 
 
-def _wanted(versions: list[ConfigVersion], number: int | None, default: int) -> ConfigVersion:
+def _find_version(versions: list[ConfigVersion], number: int | None, default: int) -> ConfigVersion:
     """Return the version with this number; 0 is the state before the first version."""
     known = {version.number: version for version in (*versions, NOTHING)}
     number = default if number is None else number
@@ -333,5 +349,5 @@ def _wanted(versions: list[ConfigVersion], number: int | None, default: int) -> 
     return known[number]
 
 
-def _reasons(late: Mapping[str, str]) -> str:
+def _format_node_errors(late: Mapping[str, str]) -> str:
     return "; ".join(f"{name}: {reason}" for name, reason in sorted(late.items()))

@@ -108,23 +108,23 @@ class PushedConfig:
             if isinstance(change, CaughtUp):
                 self._versions, self.is_known = seen, True
             elif isinstance(change, BucketEntry):
-                self._learn(seen, change)
+                self._add_version(seen, change)
             else:
                 seen.pop(change.key, None)
             if self.is_known:
-                await self._follow()
+                await self._apply_newest()
 
     async def retry(self, stop: Stop) -> None:
         """Retry refused versions and revert edits until `stop`."""
-        await every(self._clock, RETRY_EVERY_S, self._follow, stop, name="pushed configuration")
+        await every(self._clock, RETRY_EVERY_S, self._apply_newest, stop, name="pushed configuration")
 
-    def _learn(self, versions: dict[str, ConfigVersion], entry: BucketEntry) -> None:
+    def _add_version(self, versions: dict[str, ConfigVersion], entry: BucketEntry) -> None:
         try:
             versions[entry.key] = decode_version(entry.key, entry.value)
         except PeerError as error:
             log.warning("Pushed version %s ignored: %s", printable(entry.key, 20), error.reason)
 
-    async def _follow(self) -> None:
+    async def _apply_newest(self) -> None:
         if not await self.settle() and self._used == self._number:
             return
         try:
@@ -133,7 +133,7 @@ class PushedConfig:
             why = str(error).splitlines()[0]
         self._used = self._number
         if why:
-            self._refuse(f"version {self._number} is here, but not in use: {why}")
+            self._record_refusal(f"version {self._number} is here, but not in use: {why}")
         else:
             log.info("Configuration version %d is used from now on", self._number)
 
@@ -142,9 +142,9 @@ class PushedConfig:
         if not self.is_known or self.is_lost():
             return False
         async with self._lock:
-            return await asyncio.to_thread(self._settle, self.newest())
+            return await asyncio.to_thread(self._sync_files, self.newest())
 
-    def _settle(self, newest: ConfigVersion) -> bool:
+    def _sync_files(self, newest: ConfigVersion) -> bool:
         texts = (newest.text, newest.nodes.get(self._link.node_name, ""))
         files = (self._home.pushed_conf, self._home.pushed_own_conf)
         if load_pushed_number(self._home) == newest.number and (
@@ -172,12 +172,12 @@ class PushedConfig:
         except (OSError, StoreError) as error:
             faults = (str(error),)
         if faults:
-            self._refuse(f"version {newest.number} is not valid here, {used} is used: {faults[0]}")
+            self._record_refusal(f"version {newest.number} is not valid here, {used} is used: {faults[0]}")
             return False
         self._number, self._refused = newest.number, ""
         return True
 
-    def _refuse(self, why: str) -> None:
+    def _record_refusal(self, why: str) -> None:
         refused = why[:900]
         if refused != self._refused:
             log.error("The pushed configuration: %s", refused)

@@ -16,7 +16,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from garrison.config.pushed import MAX_BYTES, PushedLayer, origin_of
+from garrison.config.pushed import MAX_BYTES, PushedLayer, format_origin
 from garrison.coordination.records import Author, StoredName, decode_record, encode_record
 from garrison.core.errors import PeerError
 from garrison.core.rpc import text_limit
@@ -85,7 +85,7 @@ def has_same_texts(one: ConfigVersion, other: ConfigVersion) -> bool:
     return one.text == other.text and dict(one.nodes) == dict(other.nodes)
 
 
-def changed(base: ConfigVersion, text: str, nodes: Sequence[str]) -> ConfigVersion:
+def with_text(base: ConfigVersion, text: str, nodes: Sequence[str]) -> ConfigVersion:
     """Return `base` with this text for all nodes, or for the named nodes alone. An empty text removes the former
     one."""
     if not nodes:
@@ -100,10 +100,12 @@ def changed(base: ConfigVersion, text: str, nodes: Sequence[str]) -> ConfigVersi
 def layers_for(version: ConfigVersion, node: str) -> tuple[PushedLayer, ...]:
     """Return the texts that the node reads after its own file, in this order."""
     both = ((version.text, ""), (version.nodes.get(node, ""), node))
-    return tuple(PushedLayer(text, origin_of(version.number, name)) for text, name in both if text.strip())
+    return tuple(
+        PushedLayer(text, format_origin(version.number, name)) for text, name in both if text.strip()
+    )
 
 
-def before(versions: Sequence[ConfigVersion]) -> int:
+def rollback_target(versions: Sequence[ConfigVersion]) -> int:
     """Return the version that `rollback` without a number restores. `versions` has the newest first.
 
     After a rollback this is the restored version itself, so that a repeated call changes nothing.
@@ -113,15 +115,15 @@ def before(versions: Sequence[ConfigVersion]) -> int:
     return versions[1].number if len(versions) > 1 else 0
 
 
-def surplus(versions: Sequence[ConfigVersion]) -> list[ConfigVersion]:
+def versions_to_prune(versions: Sequence[ConfigVersion]) -> list[ConfigVersion]:
     """Return the versions beyond MAX_KEPT or MAX_KEPT_BYTES, but never the newest two. `versions` has the newest
     first."""
-    total, found = 0, []
+    total, prunable = 0, []
     for place, version in enumerate(versions):
         total += len(encode_version(version))
         if place >= 2 and (place >= MAX_KEPT or total > MAX_KEPT_BYTES):
-            found.append(version)
-    return found
+            prunable.append(version)
+    return prunable
 
 
 def encode_version(version: ConfigVersion) -> bytes:
@@ -133,23 +135,24 @@ def decode_version(key: str, text: bytes) -> ConfigVersion:
     """Return the version; `PeerError` for anything else. Unknown members are ignored."""
     if not key.isascii() or not key.isdigit() or len(key) > 9 or int(key) == 0:
         raise PeerError("a version without its number")
-    found = decode_record(text, ConfigVersion, number=int(key))
+    version = decode_record(text, ConfigVersion, number=int(key))
     if any(
-        len(each.encode("utf-8", "surrogatepass")) > MAX_BYTES for each in (found.text, *found.nodes.values())
+        len(config_text.encode("utf-8", "surrogatepass")) > MAX_BYTES
+        for config_text in (version.text, *version.nodes.values())
     ):
         raise PeerError("a version with a text that is too long")
-    return found
+    return version
 
 
-def difference(old: ConfigVersion, new: ConfigVersion) -> str:
+def diff_versions(old: ConfigVersion, new: ConfigVersion) -> str:
     """Return a unified difference of two versions, node by node; empty when they are equal."""
     names = ["", *sorted({*old.nodes, *new.nodes})]
-    return "\n".join(line for name in names for line in _difference(old, new, name))
+    return "\n".join(line for name in names for line in _diff_node_text(old, new, name))
 
 
-def _difference(old: ConfigVersion, new: ConfigVersion, node: str) -> list[str]:
-    texts = [each.nodes.get(node, "") if node else each.text for each in (old, new)]
-    names = [(f"version {each.number}" if each.number else "nothing") for each in (old, new)]
+def _diff_node_text(old: ConfigVersion, new: ConfigVersion, node: str) -> list[str]:
+    texts = [version.nodes.get(node, "") if node else version.text for version in (old, new)]
+    names = [(f"version {version.number}" if version.number else "nothing") for version in (old, new)]
     titles = [f"{name} for {node}" if node else name for name in names]
     lines, after = texts[0].splitlines(), texts[1].splitlines()
     return list(difflib.unified_diff(lines, after, titles[0], titles[1], lineterm=""))

@@ -57,7 +57,7 @@ class AgentWatch:
             self._alerts_due.clear()
             return
         if not was_master:
-            self._take_over()
+            self._inherit_pending_alerts()
         await self._status_table.marks.correct(self._is_master)
         late = self._status_table.overdue(self._config.agents_disconnection_time_s)
         silences = {status.id: silent_s for status, silent_s in late}
@@ -69,7 +69,7 @@ class AgentWatch:
             self._alerts_due[status.id] = due
         self._raise_due_alerts(self._clock.monotonic())
 
-    def _take_over(self) -> None:
+    def _inherit_pending_alerts(self) -> None:
         """Add the alerts that the former master had not raised yet."""
         now, at = self._clock.monotonic(), self._clock.now().timestamp()
         for status in self._status_table.all():

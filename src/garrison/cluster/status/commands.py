@@ -23,8 +23,8 @@ from garrison.cluster.rpc.status import (
 )
 from garrison.cluster.status import health
 from garrison.cluster.status.health import ClusterView, MemberView, NodeView
-from garrison.cluster.status.lost_agents import losses_of, stranded_by
-from garrison.cluster.status.report import NodeReport, shortened
+from garrison.cluster.status.lost_agents import find_agent_losses, find_stranded_agents
+from garrison.cluster.status.report import NodeReport, truncate_report
 from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
@@ -78,22 +78,22 @@ class StatusCommands:
         return self._own_report()
 
     @handler
-    async def _time(self, request: ReadClock) -> ClockReading:
+    async def _read_clock(self, request: ReadClock) -> ClockReading:
         return ClockReading(self._clock.now().timestamp())
 
     @handler
-    async def _cluster_status(self, request: ShowClusterStatus) -> ClusterStatus:
+    async def _show_cluster_status(self, request: ShowClusterStatus) -> ClusterStatus:
         deps = self._deps
         node_infos = membership.in_listing_order(deps.presence.nodes(), deps.lease.holder())
         nodes, members, term = await asyncio.gather(
-            asyncio.gather(*(self._node(node_info) for node_info in node_infos)),
-            self._members(node_infos),
-            self._term(),
+            asyncio.gather(*(self._build_node_view(node_info) for node_info in node_infos)),
+            self._list_members(node_infos),
+            self._read_current_term(),
         )
         holder, statuses, absent = deps.lease.holder(), deps.status_table.all(), deps.known_nodes.absent()
         at = self._clock.now().timestamp()
         is_cluster = deps.config.cluster.present and not deps.config.cluster.disabled
-        stranded = stranded_by(deps.drains.all(), statuses, deps.registry.agent).values()
+        stranded = find_stranded_agents(deps.drains.all(), statuses, deps.registry.agent).values()
         view = ClusterView(
             asked=deps.link.node_name,
             cluster=deps.config.cluster.name if is_cluster else "",
@@ -101,20 +101,20 @@ class StatusCommands:
             master_since=term[1] if term is not None and term[2] == holder else None,
             term=term[0] if term is not None and term[2] == holder else None,
             engine=engine_state(deps.link),
-            nodes=(*nodes, *map(_down, absent)),
+            nodes=(*nodes, *map(_down_node_view, absent)),
             members=members,
-            losses=losses_of(
+            losses=find_agent_losses(
                 statuses,
                 {node_info.name for node_info in node_infos},
-                {each.name: each.left_at for each in absent},
+                {absent_node.name: absent_node.left_at for absent_node in absent},
                 at,
             ),
             stranded=tuple(agents for agents in stranded if agents.count),
             refusal=deps.link.refusal,
         )
-        return status_answer(view, statuses, deps.registry.count(), at)
+        return build_cluster_status(view, statuses, deps.registry.count(), at)
 
-    async def _term(self) -> tuple[int, float, str] | None:
+    async def _read_current_term(self) -> tuple[int, float, str] | None:
         try:
             async with asyncio.timeout(REPORT_WITHIN_S):
                 terms = await read_terms(self._deps.link)
@@ -122,9 +122,9 @@ class StatusCommands:
             return None
         return (terms[0].number, terms[0].since, terms[0].node) if terms else None
 
-    async def _node(self, node_info: NodeInfo) -> NodeView:
+    async def _build_node_view(self, node_info: NodeInfo) -> NodeView:
         is_own = node_info.name == self._deps.link.node_name
-        report, offset_s = (self._own_report(), 0.0) if is_own else await self._ask(node_info.name)
+        report, offset_s = (self._own_report(), 0.0) if is_own else await self._request_report(node_info.name)
         return NodeView(
             name=node_info.name,
             address=node_info.address,
@@ -134,18 +134,18 @@ class StatusCommands:
             offset_s=offset_s,
         )
 
-    async def _ask(self, node: str) -> tuple[NodeReport | None, float | None]:
+    async def _request_report(self, node: str) -> tuple[NodeReport | None, float | None]:
         try:
             report = await self._deps.dispatcher.ask(node, ShowOwnReport())
             if report.name != node:
                 return None, None
-            return shortened(report), await clock_offset(
+            return truncate_report(report), await measure_clock_offset(
                 partial(self._deps.dispatcher.ask, node), self._clock
             )
         except (CoordinationError, Refused):
             return None, None
 
-    async def _members(self, node_infos: Sequence[NodeInfo]) -> tuple[MemberView, ...]:
+    async def _list_members(self, node_infos: Sequence[NodeInfo]) -> tuple[MemberView, ...]:
         """Return the configured members, with the state that the engine reports."""
         try:
             async with asyncio.timeout(REPORT_WITHIN_S):
@@ -155,7 +155,7 @@ class StatusCommands:
         return member_views(self._deps.members(), node_infos, self._deps.known_nodes.absent(), lags)
 
 
-async def clock_offset(ask: Callable[[ReadClock], Awaitable[ClockReading]], clock: Clock) -> float:
+async def measure_clock_offset(ask: Callable[[ReadClock], Awaitable[ClockReading]], clock: Clock) -> float:
     """Return the clock of the node behind `ask` minus ours, in seconds.
 
     The fastest of several questions counts, with half of its time for each direction.
@@ -169,10 +169,12 @@ async def clock_offset(ask: Callable[[ReadClock], Awaitable[ClockReading]], cloc
     return min(probes)[1]
 
 
-def status_answer(view: ClusterView, statuses: Iterable[AgentStatus], known: int, at: float) -> ClusterStatus:
+def build_cluster_status(
+    view: ClusterView, statuses: Iterable[AgentStatus], known: int, at: float
+) -> ClusterStatus:
     """Return the view with its problems, and the agents of each node by state. `lost` counts agents without a
     connection."""
-    found = health.problems(view)
+    problems = health.find_problems(view)
     counts = Counter(
         (status.node, status.state, status.is_live and status.lost_at > 0) for status in statuses
     )
@@ -186,12 +188,12 @@ def status_answer(view: ClusterView, statuses: Iterable[AgentStatus], known: int
         at=at,
         view=view,
         agents=AgentsByNode(known, states),
-        problems=[ShownProblem.of(problem) for problem in found],
-        exit_status=health.exit_status(found),
+        problems=[ShownProblem.of(problem) for problem in problems],
+        exit_status=health.exit_status(problems),
     )
 
 
-def _down(node: NodeInfo) -> NodeView:
+def _down_node_view(node: NodeInfo) -> NodeView:
     """Return the view of a node that does not run."""
     return NodeView(
         name=node.name,

@@ -98,22 +98,22 @@ class ClusterView:
     """Why the cluster refuses the asked node; empty when it does not."""
 
 
-def problems(view: ClusterView) -> list[Problem]:
+def find_problems(view: ClusterView) -> list[Problem]:
     """Return all problems, the worst first, then by node. The loss of many agents comes first among equals."""
     if view.refusal:
         return _refused_node_problems(view)
     fall = list(_agent_problems(view.losses))
-    found = [*_cluster_problems(view), *_member_problems(view)]
+    all_problems = [*_cluster_problems(view), *_member_problems(view)]
     down_addresses = {member.address for member in view.members if not member.is_up}
     for node in view.nodes:
         if node.report is not None or node.address not in down_addresses:
-            found += _node_problems(node, view)
-    found += map(_stranded_problem, view.stranded)
-    found += _difference_problems(view.nodes)
-    found += _address_problems(view.nodes)
-    found += _enrollment_problems(view.nodes)
-    found.sort(key=lambda problem: (-problem.severity, problem.node, problem.what))
-    return sorted([*fall, *found], key=lambda problem: -problem.severity)
+            all_problems += _node_problems(node, view)
+    all_problems += map(_stranded_problem, view.stranded)
+    all_problems += _difference_problems(view.nodes)
+    all_problems += _address_problems(view.nodes)
+    all_problems += _enrollment_problems(view.nodes)
+    all_problems.sort(key=lambda problem: (-problem.severity, problem.node, problem.what))
+    return sorted([*fall, *all_problems], key=lambda problem: -problem.severity)
 
 
 def exit_status(found: Iterable[Problem]) -> int:
@@ -182,7 +182,7 @@ def _member_problems(view: ClusterView) -> Iterator[Problem]:
     left = len(view.members) - len(down) - quorum(len(view.members))
     for member in down:
         name = member.node or member.address
-        what = f"the engine member at {member.address} is down: {_risk(left)}"
+        what = f"the engine member at {member.address} is down: {_describe_quorum_risk(left)}"
         yield (_critical if left < 0 else _warning)(
             name, what, "start it, or replace it; if it runs, see garrison cluster doctor"
         )
@@ -192,7 +192,7 @@ def _member_problems(view: ClusterView) -> Iterator[Problem]:
             yield _warning(member.node or member.address, f"its engine is {member.lag} entries behind", do)
 
 
-def _risk(left: int) -> str:
+def _describe_quorum_risk(left: int) -> str:
     """Return the risk of the next loss. `left` is the number of members beyond the majority."""
     if left < 0:
         return "nothing can be changed"

@@ -65,31 +65,31 @@ class History:
         """End the present minute with this reading. When the clock was set back, the repeated minutes are replaced."""
         minute, ended = int(at // STEP_S), self._current
         if ended is not None:
-            self._minutes.append((ended, _values(self._last, reading)))
+            self._minutes.append((ended, _compute_interval_values(self._last, reading)))
         while self._minutes and self._minutes[-1][0] >= minute:
             self._minutes.pop()
         self._current, self._last, self._present_alerts = minute, reading, reading.alerts
 
-    def note_alerts(self, alerts: AlertCounts) -> None:
+    def record_alerts(self, alerts: AlertCounts) -> None:
         """Record the counters of alerts within the present minute."""
         self._present_alerts = alerts
 
     def running(self) -> dict[str, int]:
         """Return the alerts of each band since the last ended minute."""
-        values = _values(self._last, replace(self._last, alerts=self._present_alerts))
+        values = _compute_interval_values(self._last, replace(self._last, alerts=self._present_alerts))
         return {band: int(values[band] or 0) for band in BANDS}
 
     def series(self, first: int, count: int) -> MinuteSeries:
         """Return `count` values from the minute `first` on, by the names of SERIES and STATES."""
-        found: MinuteSeries = {name: [None] * count for name in (*SERIES, *STATES)}
+        series_by_name: MinuteSeries = {name: [None] * count for name in (*SERIES, *STATES)}
         for minute, values in self._minutes:
             if first <= minute < first + count:
                 for name, value in values.items():
-                    found[name][minute - first] = value
-        return found
+                    series_by_name[name][minute - first] = value
+        return series_by_name
 
 
-def _values(before: HistoryReading, after: HistoryReading) -> dict[str, float | None]:
+def _compute_interval_values(before: HistoryReading, after: HistoryReading) -> dict[str, float | None]:
     """Return the values of the time between two readings."""
     pairs = list(zip(before.alerts.levels, after.alerts.levels, strict=True))
     levels = [max(0, new - old) for old, new in pairs]
@@ -107,10 +107,10 @@ def _values(before: HistoryReading, after: HistoryReading) -> dict[str, float | 
 
 def decode_series(values: Document, count: int) -> MinuteSeries:
     """Return the known series of another node's answer; `PeerError` unless each has `count` numbers."""
-    found = convert({name: values.get(name) for name in (*SERIES, *STATES)}, MinuteSeries)
-    if any(len(series) != count for series in found.values()):
+    series_by_name = convert({name: values.get(name) for name in (*SERIES, *STATES)}, MinuteSeries)
+    if any(len(series) != count for series in series_by_name.values()):
         raise PeerError("a history of another length")
-    return found
+    return series_by_name
 
 
 def decode_running(values: Document) -> dict[str, int]:
@@ -129,7 +129,7 @@ class ClusterMinutes(Struct, frozen=True, rename={"start": "from"}):
     running: Mapping[str, int] = {}
 
 
-def joined(
+def merge_node_series(
     first: int,
     count: int,
     found: Mapping[str, MinuteSeries | None],
@@ -142,7 +142,7 @@ def joined(
     so each minute uses the first node that has them.
     """
     nothing: Values = [None] * count
-    known: Sequence[MinuteSeries] = [each for each in found.values() if each is not None]
+    known: Sequence[MinuteSeries] = [node_series for node_series in found.values() if node_series is not None]
     return ClusterMinutes(
         step_s=STEP_S,
         start=first * STEP_S,

@@ -13,7 +13,7 @@ from garrison.cluster.status.history import (
     MinuteSeries,
     decode_running,
     decode_series,
-    joined,
+    merge_node_series,
 )
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
@@ -30,7 +30,7 @@ class HistoryCommands:
         self._clock = clock
 
     @handler
-    async def _history(self, request: ShowMinutes) -> ClusterMinutes:
+    async def _show_cluster_history(self, request: ShowMinutes) -> ClusterMinutes:
         count = request.minutes
         first = int(self._clock.now().timestamp() // STEP_S) - count
         own = self._deps.link.node_name
@@ -38,12 +38,16 @@ class HistoryCommands:
             own,
             *sorted(node_info.name for node_info in self._deps.presence.nodes() if node_info.name != own),
         ]
-        answers = await asyncio.gather(*(self._of(name, first, count) for name in names))
+        answers = await asyncio.gather(*(self._request_node_history(name, first, count) for name in names))
         by_node = {name: series for name, (series, _) in zip(names, answers, strict=True)}
         down = {node.name: node.left_at for node in self._deps.known_nodes.absent()}
-        return joined(first, count, by_node | dict.fromkeys(down), down, [running for _, running in answers])
+        return merge_node_series(
+            first, count, by_node | dict.fromkeys(down), down, [running for _, running in answers]
+        )
 
-    async def _of(self, node: str, first: int, count: int) -> tuple[MinuteSeries | None, dict[str, int]]:
+    async def _request_node_history(
+        self, node: str, first: int, count: int
+    ) -> tuple[MinuteSeries | None, dict[str, int]]:
         try:
             answer = await self._deps.dispatcher.ask(node, ShowOwnMinutes(first, count))
             return decode_series(answer, count), decode_running(answer)
@@ -51,5 +55,5 @@ class HistoryCommands:
             return None, {}  # this node is shown with a gap, and the others are complete
 
     @handler
-    async def _own_history(self, request: ShowOwnMinutes) -> Document:
+    async def _show_own_history(self, request: ShowOwnMinutes) -> Document:
         return {**self._own.series(request.first, request.count), "running": self._own.running()}

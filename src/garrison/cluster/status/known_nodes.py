@@ -21,7 +21,7 @@ MAX_KNOWN_NODES = 1_000
 """More nodes are not stored."""
 
 
-def known_of(node_info: NodeInfo) -> NodeInfo:
+def without_runtime_fields(node_info: NodeInfo) -> NodeInfo:
     """Return a live node without the members that change while it runs."""
     return NodeInfo(
         name=node_info.name,
@@ -37,9 +37,11 @@ def known_of(node_info: NodeInfo) -> NodeInfo:
     )
 
 
-def changed(known: Mapping[str, NodeInfo], node_infos: Iterable[NodeInfo], at: float) -> list[NodeInfo]:
+def find_changed_entries(
+    known: Mapping[str, NodeInfo], node_infos: Iterable[NodeInfo], at: float
+) -> list[NodeInfo]:
     """Return the entries that must be written, so that `known` agrees with the list of live nodes."""
-    live = {node_info.name: known_of(node_info) for node_info in node_infos}
+    live = {node_info.name: without_runtime_fields(node_info) for node_info in node_infos}
     room = MAX_KNOWN_NODES - len(known)
     new = [node for name, node in live.items() if name not in known][: max(0, room)]
     updated = [node for name, node in live.items() if name in known and known[name] != node]
@@ -49,7 +51,7 @@ def changed(known: Mapping[str, NodeInfo], node_infos: Iterable[NodeInfo], at: f
     return [*new, *updated, *left]
 
 
-def absent(known: Mapping[str, NodeInfo], live: Iterable[str]) -> tuple[NodeInfo, ...]:
+def find_absent_nodes(known: Mapping[str, NodeInfo], live: Iterable[str]) -> tuple[NodeInfo, ...]:
     """Return the known nodes that do not run, by name."""
     names = set(live)
     return tuple(known[name] for name in sorted(known) if name not in names)

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from garrison.cluster.status.known_nodes import absent, changed, decode_nodes
+from garrison.cluster.status.known_nodes import decode_nodes, find_absent_nodes, find_changed_entries
 from garrison.coordination.identity.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.coordination.link import BucketEntry, CaughtUp, ClusterLink
 from garrison.coordination.presence import Presence
@@ -44,7 +44,7 @@ class KnownNodes:
 
     def absent(self) -> tuple[NodeInfo, ...]:
         """Return the nodes of the cluster that do not run, by name."""
-        return absent(self._known, (node_info.name for node_info in self._presence.nodes()))
+        return find_absent_nodes(self._known, (node_info.name for node_info in self._presence.nodes()))
 
     async def dismiss(self, node: str) -> bool:
         """Remove the node from the list; return True when it was there. A running node enters the list again."""
@@ -66,7 +66,7 @@ class KnownNodes:
         at = self._clock.now().timestamp()
         try:
             bucket = await self._link.bucket(BUCKET)
-            for node in changed(self._known, self._presence.nodes(), at):
+            for node in find_changed_entries(self._known, self._presence.nodes(), at):
                 await bucket.put(node.name, encode_node_info(node))
                 self._known[node.name] = node
         except CoordinationError as error:
@@ -75,9 +75,9 @@ class KnownNodes:
     async def run(self, stop: Stop) -> None:
         """Follow the list until `stop`, beginning with the copy on the disk."""
         self._read_copy()
-        await follow(self._clock, self._follow, stop, name="known nodes")
+        await follow(self._clock, self._watch_bucket, stop, name="known nodes")
 
-    async def _follow(self, stop: Stop) -> None:
+    async def _watch_bucket(self, stop: Stop) -> None:
         fresh: dict[str, NodeInfo] = {}
         bucket = await self._link.bucket(BUCKET)
         async for change in bucket.watch(stop):
@@ -85,13 +85,13 @@ class KnownNodes:
                 self._known = fresh
                 self.is_caught_up = True
             elif isinstance(change, BucketEntry):
-                self._apply(change, fresh)
+                self._apply_entry(change, fresh)
             else:
                 fresh.pop(change.key, None)
             if self.is_caught_up:
                 self._write_copy()
 
-    def _apply(self, entry: BucketEntry, fresh: dict[str, NodeInfo]) -> None:
+    def _apply_entry(self, entry: BucketEntry, fresh: dict[str, NodeInfo]) -> None:
         try:
             node = decode_node_info(entry.value)
         except PeerError as error:

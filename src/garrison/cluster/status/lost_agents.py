@@ -64,7 +64,7 @@ class StrandedAgents:
         return ", ".join(self.named) + (f" (+{more})" if more > 0 else "")
 
 
-def stranded_by(
+def find_stranded_agents(
     nodes: Iterable[str], statuses: Iterable[AgentStatus], agent_of: Callable[[str], Agent | None]
 ) -> dict[str, StrandedAgents]:
     """Return, for each of these drained nodes, the agents that are disconnected since it sent them away."""
@@ -91,7 +91,7 @@ def lost_since(status: AgentStatus, live: Collection[str], left: Mapping[str, fl
     return left.get(status.node) or at
 
 
-def losses_of(
+def find_agent_losses(
     statuses: Iterable[AgentStatus], live: Collection[str], left: Mapping[str, float], at: float
 ) -> AgentLosses:
     """Return the losses among all agents. Stopped agents count for a fall, because intruders stop them too."""
@@ -108,7 +108,7 @@ def losses_of(
             gone.append((since, status.node))
         elif status.status_code in (NO_KEEPALIVE, SHUTDOWN_RECEIVED):
             gone.append((status.lost_at or status.disconnected_at, status.node))
-    fallen = _largest_fall([each for each in gone if at - each[0] < FALL_KEPT_S])
+    fallen = _find_largest_mass_loss([loss for loss in gone if at - loss[0] < FALL_KEPT_S])
     nodes = Counter(node for _, node in fallen)
     return AgentLosses(
         connected=connected,
@@ -120,7 +120,7 @@ def losses_of(
     )
 
 
-def _largest_fall(gone: list[tuple[float, str]]) -> list[tuple[float, str]]:
+def _find_largest_mass_loss(gone: list[tuple[float, str]]) -> list[tuple[float, str]]:
     """Return the largest set of losses within FALL_WITHIN_S, the first loss first."""
     gone.sort()
     best, first = (0, 0), 0

@@ -81,8 +81,8 @@ class OldAgents:
         now = self._clock.now().timestamp()
         due = [
             agent
-            for each in overdue_agents(self._statuses(), self._after_s, now)
-            if (agent := self._agent_of(each))
+            for agent_id in overdue_agents(self._statuses(), self._after_s, now)
+            if (agent := self._agent_of(agent_id))
         ]
         if len(due) > max(MIN_FOR_SHARE_CHECK, MAX_SHARE * self._count()):
             self.fault = (

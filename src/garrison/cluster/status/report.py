@@ -86,13 +86,13 @@ class NodeReport:
     outputs: Annotated[tuple[OutputStatus, ...], Meta(max_length=MAX_OUTPUTS)] = ()
 
 
-def shortened(report: NodeReport) -> NodeReport:
+def truncate_report(report: NodeReport) -> NodeReport:
     """Return another node's report with at most MAX_PROBLEMS problems of MAX_TEXT characters.
 
     Control characters in its texts become blanks, because tools print them on a terminal.
     """
     problems, alarms, notices = (
-        tuple(_one_line(text) for text in texts[:MAX_PROBLEMS])
+        tuple(_to_single_line(text) for text in texts[:MAX_PROBLEMS])
         for texts in (report.problems, report.alarms, report.notices)
     )
     if len(report.problems) > MAX_PROBLEMS:
@@ -105,9 +105,11 @@ def shortened(report: NodeReport) -> NodeReport:
 
 
 def _clean_texts(part: NodeReport | OutputStatus) -> dict[str, Any]:
-    return {name: _one_line(value) for name, value in to_builtins(part).items() if isinstance(value, str)}
+    return {
+        name: _to_single_line(value) for name, value in to_builtins(part).items() if isinstance(value, str)
+    }
 
 
-def _one_line(text: str) -> str:
+def _to_single_line(text: str) -> str:
     shown = text if len(text) <= MAX_TEXT else f"{text[: MAX_TEXT - 3]}..."
     return "".join(character if character.isprintable() else " " for character in shown)

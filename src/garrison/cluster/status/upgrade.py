@@ -39,30 +39,33 @@ class UpgradePlan(Struct, frozen=True):
     steps: Sequence[UpgradeStep]
 
 
-def release_of(version: str) -> tuple[int, int] | None:
+def parse_release(version: str) -> tuple[int, int] | None:
     """Return (major, minor) of a version such as `0.3.1`; None for another text."""
-    found = re.fullmatch(r"([0-9]{1,4})\.([0-9]{1,4})\.[0-9][0-9a-z.+-]{0,40}", version)
-    return (int(found[1]), int(found[2])) if found else None
+    match = re.fullmatch(r"([0-9]{1,4})\.([0-9]{1,4})\.[0-9][0-9a-z.+-]{0,40}", version)
+    return (int(match[1]), int(match[2])) if match else None
 
 
 def plan_upgrade(view: ClusterView, to: str) -> UpgradePlan:
     """Return the plan for the nodes that do not run the version `to`; for all nodes when `to` is empty."""
-    steps = [step for node in view.nodes if (step := _step(node, view)).version != to or not to]
+    steps = [step for node in view.nodes if (step := _plan_node_step(node, view)).version != to or not to]
     steps.sort(key=lambda step: (ORDER.index(step.role), step.agents, step.node))
-    texts = {each: f"{each.node or 'cluster'}: {each.what}: {each.do}" for each in health.problems(view)}
-    obstacles = [text for each, text in texts.items() if each.severity is health.Severity.CRITICAL]
+    texts = {
+        problem: f"{problem.node or 'cluster'}: {problem.what}: {problem.do}"
+        for problem in health.find_problems(view)
+    }
+    obstacles = [text for problem, text in texts.items() if problem.severity is health.Severity.CRITICAL]
     obstacles += [f"{node.name}: {text}" for node in view.nodes for text in _node_obstacles(node, to)]
     obstacles += _cluster_obstacles(view) if steps else ()
     blocked = {text.partition(":")[0] for text in obstacles}
     notes = [
         text
-        for each, text in texts.items()
-        if each.severity is health.Severity.WARNING and each.node not in blocked
+        for problem, text in texts.items()
+        if problem.severity is health.Severity.WARNING and problem.node not in blocked
     ]
     return UpgradePlan(not obstacles, to, obstacles, notes, steps)
 
 
-def _step(node: NodeView, view: ClusterView) -> UpgradeStep:
+def _plan_node_step(node: NodeView, view: ClusterView) -> UpgradeStep:
     role: UpgradeRole = "candidate" if node.type == "master" else "member" if node.is_member else "worker"
     version, agents = (node.report.version, node.report.connected_agents) if node.report else ("", 0)
     return UpgradeStep(node.name, "master" if node.name == view.master else role, version, agents)
@@ -99,8 +102,8 @@ def _node_obstacles(node: NodeView, to: str) -> Iterator[str]:
     disks = ((report.logs_free, report.logs_size), (report.engine_free, report.engine_size))
     if any(size and free < MIN_FREE_BYTES for free, size in disks):
         yield f"less than {MIN_FREE_BYTES >> 30} GiB of its disk is free: make room"
-    if wanted := release_of(to):
-        present = release_of(report.version)
+    if wanted := parse_release(to):
+        present = parse_release(report.version)
         if present and present > wanted:
             yield f"it runs {report.version}, which is newer than {to}: see 'Going back' in docs/upgrade.md"
         elif not present or wanted not in (present, (present[0], present[1] + 1)):

@@ -22,9 +22,15 @@ from garrison.config.options import (
     read_value,
 )
 from garrison.config.outputs.model import DestinationConfig, OutputConfig, TlsConfig
-from garrison.config.outputs.options import http_url, output_of, read_filter, read_tls, require
+from garrison.config.outputs.options import (
+    build_output_config,
+    read_filter,
+    read_http_url,
+    read_tls,
+    require_options,
+)
 from garrison.config.sections.checks import is_host
-from garrison.config.sections.reading import Section, whole
+from garrison.config.sections.reading import Section, parse_whole_number
 
 _MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 
@@ -56,8 +62,8 @@ class WebhookConfig(Options):
         return f"{parts.scheme}://{parts.netloc}"
 
 
-def _webhook(section: Section) -> WebhookConfig:
-    require(section, "hook_url")
+def _read_webhook(section: Section) -> WebhookConfig:
+    require_options(section, "hook_url")
     url, secret = section.last("hook_url"), section.last("secret")
     if secret is not None and not re.fullmatch(
         r"(?!whsec_).*|whsec_(?=(.{4})+$)[A-Za-z0-9+/]+={0,2}", secret.text
@@ -65,7 +71,7 @@ def _webhook(section: Section) -> WebhookConfig:
         section.faults.add(
             secret.line, "invalid value for element 'secret'", "expected one line, with Base64 after whsec_"
         )
-    config = WebhookConfig(url=http_url(section, url) if url is not None else "", tls=read_tls(section))
+    config = WebhookConfig(url=read_http_url(section, url) if url is not None else "", tls=read_tls(section))
     return read_options(section, config)
 
 
@@ -87,8 +93,8 @@ class MessageOutputConfig(Options):
         return self.url.partition("://")[0]
 
 
-def _message(section: Section) -> MessageOutputConfig:
-    require(section, "hook_url")
+def _read_message_output(section: Section) -> MessageOutputConfig:
+    require_options(section, "hook_url")
     if (url := section.last("hook_url")) is not None and not re.fullmatch(r"[a-z0-9]{2,20}://\S+", url.text):
         section.faults.add(
             url.line,
@@ -125,34 +131,34 @@ class BrokerConfig(Options):
         return f"{', '.join(self.servers)}/{self.topic}"
 
 
-def _broker(section: Section, topic: str) -> BrokerConfig:
-    require(section, "server", topic)
+def _read_broker(section: Section, topic: str) -> BrokerConfig:
+    require_options(section, "server", topic)
     for element in section.each("server"):
         host, _, port = element.text.rpartition(":")
-        if not (is_host(host.strip("[]")) and 0 < (whole(port) or 0) < 65536):
+        if not (is_host(host.strip("[]")) and 0 < (parse_whole_number(port) or 0) < 65536):
             section.faults.add(element.line, "invalid value for element 'server'", "expected HOST:PORT")
     config = BrokerConfig(topic=read_value(FILE_NAME, section, topic, ""), tls=read_tls(section))
     return read_options(section, config)
 
 
-def _kafka(section: Section) -> BrokerConfig:
+def _read_kafka(section: Section) -> BrokerConfig:
     mechanism = section.choice("mechanism", "PLAIN", _MECHANISMS)
-    return replace(_broker(section, "topic"), mechanism=mechanism)
+    return replace(_read_broker(section, "topic"), mechanism=mechanism)
 
 
 KINDS: dict[str, Callable[[Section], DestinationConfig]] = {
-    "kafka": _kafka,
-    "message": _message,
-    "nats": lambda section: _broker(section, "subject"),
-    "webhook": _webhook,
+    "kafka": _read_kafka,
+    "message": _read_message_output,
+    "nats": lambda section: _read_broker(section, "subject"),
+    "webhook": _read_webhook,
 }
 
 
 def read_output(section: Section) -> OutputConfig | None:
     """Return one `<output>`; None if its type is missing or unknown."""
-    require(section, "type")
+    require_options(section, "type")
     if (kind := section.choice("type", None, KINDS)) is None:
         return None
-    return output_of(
+    return build_output_config(
         section, kind, kind, KINDS[kind](section), read_filter(section), is_json=kind != "message"
     )

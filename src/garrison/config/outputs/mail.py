@@ -31,7 +31,13 @@ from garrison.config.options import (
     without_effect,
 )
 from garrison.config.outputs.model import OutputConfig, OutputFilter, TlsConfig
-from garrison.config.outputs.options import output_of, plain_name, read_filter, read_tls, require
+from garrison.config.outputs.options import (
+    build_output_config,
+    normalize_output_name,
+    read_filter,
+    read_tls,
+    require_options,
+)
 from garrison.config.sections.checks import is_host
 from garrison.config.sections.reading import Section
 
@@ -160,7 +166,7 @@ def read_mail(
     if not is_on and not reports:
         return []
     smtp = _read_smtp(globals_)
-    found = [(section, each) for section in reports for each in _reports(section, smtp)]
+    outputs = [(section, output) for section in reports for output in _read_reports(section, smtp)]
     if is_on:
         mail = MailConfig(
             smtp=smtp,
@@ -171,20 +177,22 @@ def read_mail(
         general = OutputConfig(
             name="mail", kind="mail", destination=mail, filter=OutputFilter(needs_mail_flag=True)
         )
-        found += [
-            (section, each)
+        outputs += [
+            (section, output)
             for section in globals_
-            for each in _addressed(general, mail, _recipients(section))
+            for output in _outputs_per_recipient(general, mail, _read_recipients(section))
         ]
-        found += [(section, each) for section in blocks for each in _email_alerts(section, mail)]
-    if (is_on or found) and not (smtp.server and smtp.sender and found):
+        outputs += [(section, output) for section in blocks for output in _read_email_alerts(section, mail)]
+    if (is_on or outputs) and not (smtp.server and smtp.sender and outputs):
         section = (globals_ or reports)[0]
         section.faults.add(
             section.element.line,
             "the mail options are incomplete",
             "set <smtp_server>, <email_from> and <email_to>",
         )
-    return [(section, replace(each, secrets=frozenset({smtp.password} - {""}))) for section, each in found]
+    return [
+        (section, replace(output, secrets=frozenset({smtp.password} - {""}))) for section, output in outputs
+    ]
 
 
 def _read_smtp(globals_: Sequence[Section]) -> SmtpConfig:
@@ -200,24 +208,26 @@ def _read_smtp(globals_: Sequence[Section]) -> SmtpConfig:
     return replace(smtp, port=smtp.port or _PORTS[smtp.security])
 
 
-def _recipients(section: Section) -> tuple[str, ...]:
+def _read_recipients(section: Section) -> tuple[str, ...]:
     for element in section.each("email_to"):
         if not _ADDRESS.fullmatch(element.text):
             section.wrong(element, _MAILBOX.values)
     return section.texts("email_to")
 
 
-def _addressed(
+def _outputs_per_recipient(
     config: OutputConfig, mail: MailConfig | DailyReportConfig, recipients: Sequence[str]
 ) -> Iterator[OutputConfig]:
-    for each in recipients:
+    for recipient in recipients:
         yield replace(
-            config, name=plain_name(f"{config.name}-{each}"), destination=replace(mail, target=each)
+            config,
+            name=normalize_output_name(f"{config.name}-{recipient}"),
+            destination=replace(mail, target=recipient),
         )
 
 
-def _email_alerts(section: Section, general: MailConfig) -> Iterator[OutputConfig]:
-    require(section, "email_to")
+def _read_email_alerts(section: Section, general: MailConfig) -> Iterator[OutputConfig]:
+    require_options(section, "email_to")
     is_sms = section.choice("format", "full", ("full", "default", "sms")) == "sms"
     is_single, is_urgent = section.has("do_not_group") or is_sms, section.has("do_not_delay")
     mail = replace(
@@ -227,26 +237,32 @@ def _email_alerts(section: Section, general: MailConfig) -> Iterator[OutputConfi
         is_limited=not (is_single or is_urgent),
     )
     wanted = replace(read_filter(section, "event_location", group_is_pattern=True), needs_mail_flag=True)
-    recipients = _recipients(section)
-    return _addressed(output_of(section, "mail", "mail", mail, wanted), mail, recipients)
+    recipients = _read_recipients(section)
+    return _outputs_per_recipient(
+        build_output_config(section, "mail", "mail", mail, wanted), mail, recipients
+    )
 
 
-def _reports(section: Section, smtp: SmtpConfig) -> Iterator[OutputConfig]:
+def _read_reports(section: Section, smtp: SmtpConfig) -> Iterator[OutputConfig]:
     if not section.texts("email_to"):
         section.faults.warn(section.element.line, "section <reports> has no effect", "add <email_to>")
     options = []
-    for each in section.element.children:
-        if each.name in _REPORT_TOPICS and each.attributes.get("type") == "relation":
+    for child in section.element.children:
+        if child.name in _REPORT_TOPICS and child.attributes.get("type") == "relation":
             section.faults.warn(
-                each.line, f'<{each.name} type="relation"> has no effect', "reports have no related entries"
+                child.line, f'<{child.name} type="relation"> has no effect', "reports have no related entries"
             )
         else:
             options.append(
-                replace(each, name={"rule": "rule_id", "category": "group"}.get(each.name, each.name))
+                replace(child, name={"rule": "rule_id", "category": "group"}.get(child.name, child.name))
             )
     section.element = replace(section.element, children=options)
     shows_logs = section.text("showlogs", "").lower() == "yes"
     report = read_options(section, DailyReportConfig(smtp=smtp, target="", shows_logs=shows_logs))
-    recipients = _recipients(section)
-    config = output_of(section, "report", "report", report, read_filter(section, group_is_pattern=True))
-    return _addressed(replace(config, timeout_s=max(config.timeout_s, REPORT_TIMEOUT_S)), report, recipients)
+    recipients = _read_recipients(section)
+    config = build_output_config(
+        section, "report", "report", report, read_filter(section, group_is_pattern=True)
+    )
+    return _outputs_per_recipient(
+        replace(config, timeout_s=max(config.timeout_s, REPORT_TIMEOUT_S)), report, recipients
+    )

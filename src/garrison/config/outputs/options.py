@@ -18,11 +18,11 @@ from garrison.config.outputs.model import (
     TlsConfig,
 )
 from garrison.config.sections.checks import is_host
-from garrison.config.sections.reading import Section, whole
+from garrison.config.sections.reading import Section, parse_whole_number
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
 from garrison.query.checks import parse_record_query
-from garrison.query.former import former_condition
+from garrison.query.former import parse_legacy_query
 from garrison.query.syntax import QueryError
 
 MIN_TOKEN_CHARS = 8
@@ -31,7 +31,7 @@ MIN_TOKEN_CHARS = 8
 _TOKEN = re.compile(rf"""[^/?&=:@#,\s"']{{{MIN_TOKEN_CHARS},}}""")
 
 
-def output_of(
+def build_output_config(
     section: Section,
     kind: str,
     name: str,
@@ -45,26 +45,26 @@ def output_of(
     A destination that sends JSON (`is_json`) has the option `<schema>`.
     """
     config = OutputConfig(
-        name=plain_name(name),
+        name=normalize_output_name(name),
         kind=kind,
         destination=destination,
         filter=wanted,
         schema=section.choice("schema", "wazuh", SCHEMAS) if is_json else "wazuh",
         sends_past=section.choice("start_at", "end", ("beginning", "end")) == "beginning",
-        secrets=secrets_of(section.element.children),
+        secrets=collect_secrets(section.element.children),
     )
     return read_sections([section], config)
 
 
-def plain_name(text: str) -> str:
+def normalize_output_name(text: str) -> str:
     """Return `text` as a valid name, with room for a number at its end."""
     return re.sub(r"[^A-Za-z0-9._-]+", "-", text)[:90]
 
 
-def require(section: Section, *names: str) -> None:
+def require_options(section: Section, *names: str) -> None:
     """Add an error for each option that is missing or empty."""
     for name in names:
-        if not any(each.text or each.children for each in section.element.named(name)):
+        if not any(element.text or element.children for element in section.element.named(name)):
             section.faults.add(section.element.line, f"<{section.element.name}> has no <{name}>", "add it")
 
 
@@ -75,32 +75,32 @@ def read_filter(
     group = section.text("group", "")
     return OutputFilter(
         min_level=section.level("level", 0),
-        rule_ids=_rule_ids(section),
+        rule_ids=_read_rule_ids(section),
         group_names=frozenset() if group_is_pattern else frozenset(re.findall(r"[^,|\s]+", group)),
         group_pattern=group if group_is_pattern else "",
         location=section.text(location, ""),
-        query=_query(section),
+        query=_read_query(section),
     )
 
 
-def _rule_ids(section: Section) -> frozenset[str]:
-    found: set[str] = set()
+def _read_rule_ids(section: Section) -> frozenset[str]:
+    rule_ids: set[str] = set()
     for element in section.each("rule_id"):
-        numbers = [whole(word) for word in re.findall(r"[^,\s]+", element.text)]
+        numbers = [parse_whole_number(word) for word in re.findall(r"[^,\s]+", element.text)]
         if None in numbers or not numbers:
             section.wrong(element, "rule ids with commas between them")
-        found.update(map(str, numbers))
-    return frozenset(found)
+        rule_ids.update(map(str, numbers))
+    return frozenset(rule_ids)
 
 
-def _query(section: Section) -> str:
+def _read_query(section: Section) -> str:
     if (element := section.last("query")) is None:
         return ""
     try:
         parse_record_query(element.text)
     except QueryError as error:
         expected = f"a query such as data.srcip=10.0.0.7 ({error})"
-        section.wrong(element, expected, is_tolerated=former_condition(element.text) is not None)
+        section.wrong(element, expected, is_tolerated=parse_legacy_query(element.text) is not None)
     return element.text
 
 
@@ -113,12 +113,12 @@ def read_tls(section: Section, name: str = "ssl") -> TlsConfig | None:
         config = read_options(authorities, config, "certificate_authorities")
         authorities.finish()
     if config.key:
-        require(block, "certificate")
+        require_options(block, "certificate")
     block.finish()
     return config
 
 
-def http_url(section: Section, element: XmlElement) -> str:
+def read_http_url(section: Section, element: XmlElement) -> str:
     """Return the URL in `element`; an empty text after an error. The error never shows the URL."""
     try:
         parts = urlsplit(element.text)
@@ -134,11 +134,11 @@ def http_url(section: Section, element: XmlElement) -> str:
     return ""
 
 
-def secrets_of(elements: Iterable[XmlElement]) -> frozenset[str]:
+def collect_secrets(elements: Iterable[XmlElement]) -> frozenset[str]:
     """Return the values of secret options, and the parts of them that a library or a script may print alone."""
-    found = {each.text for each in elements if each.text and is_secret(each.name)}
-    for secret in list(found):
-        found.update(_TOKEN.findall(secret))
-        found.update(re.findall(r"://[^/:]*:([^/@]+)@", secret))
-        found.update(re.findall(rf'":\s*"([^"]{{{MIN_TOKEN_CHARS},}})"', secret))  # values in <options>
-    return frozenset(found | set(map(unquote, found)))
+    secrets = {element.text for element in elements if element.text and is_secret(element.name)}
+    for secret in list(secrets):
+        secrets.update(_TOKEN.findall(secret))
+        secrets.update(re.findall(r"://[^/:]*:([^/@]+)@", secret))
+        secrets.update(re.findall(rf'":\s*"([^"]{{{MIN_TOKEN_CHARS},}})"', secret))  # values in <options>
+    return frozenset(secrets | set(map(unquote, secrets)))

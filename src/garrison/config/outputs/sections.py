@@ -23,21 +23,28 @@ _READERS: dict[str, Callable[[Section], OutputConfig | None]] = {
 
 def read_outputs(take: Callable[[str], list[Section]], internal: InternalOptions) -> tuple[OutputConfig, ...]:
     """Return all outputs. `take` returns the sections of one name."""
-    found = [
-        (each, config) for name, read in _READERS.items() for each in take(name) if (config := read(each))
+    outputs = [
+        (output_section, config)
+        for name, read in _READERS.items()
+        for output_section in take(name)
+        if (config := read(output_section))
     ]
-    found += read_mail(take, internal)
-    for section, _ in found[MAX_OUTPUTS : MAX_OUTPUTS + 1]:
+    outputs += read_mail(take, internal)
+    for section, _ in outputs[MAX_OUTPUTS : MAX_OUTPUTS + 1]:
         section.faults.add(
             section.element.line, "the node has too many outputs", f"use at most {MAX_OUTPUTS}"
         )
-    if found:
+    if outputs:
         _check_json_alerts(take("global"))
-    return _named(found[:MAX_OUTPUTS])
+    return _assign_unique_names(outputs[:MAX_OUTPUTS])
 
 
 def _check_json_alerts(globals_: Sequence[Section]) -> None:
-    settings = [(each, element) for each in globals_ if (element := each.last("jsonout_output")) is not None]
+    settings = [
+        (global_section, element)
+        for global_section in globals_
+        if (element := global_section.last("jsonout_output")) is not None
+    ]
     for section, element in settings[-1:]:
         if element.text == "no":
             section.faults.warn(
@@ -45,14 +52,16 @@ def _check_json_alerts(globals_: Sequence[Section]) -> None:
             )
 
 
-def _named(found: Sequence[tuple[Section, OutputConfig]]) -> tuple[OutputConfig, ...]:
+def _assign_unique_names(found: Sequence[tuple[Section, OutputConfig]]) -> tuple[OutputConfig, ...]:
     """Return the outputs with numbers behind repeated default names. A repeated `<output_name>` is an error."""
     outputs: dict[str, OutputConfig] = {}
-    for section, config in sorted(found, key=lambda each: not each[0].element.named("output_name")):
+    for section, config in sorted(found, key=lambda candidate: not candidate[0].element.named("output_name")):
         name = config.name
         if name in outputs:
             for element in section.element.named("output_name"):
                 section.wrong(element, "a name that no other output has")
-            name = next(each for number in count(2) if (each := f"{config.name}-{number}") not in outputs)
+            name = next(
+                candidate for number in count(2) if (candidate := f"{config.name}-{number}") not in outputs
+            )
         outputs[name] = replace(config, name=name)
     return tuple(outputs.values())

@@ -25,7 +25,13 @@ from garrison.config.options import (
     read_options,
 )
 from garrison.config.outputs.model import SCHEMAS, OutputConfig, TlsConfig
-from garrison.config.outputs.options import http_url, output_of, read_filter, read_tls, require
+from garrison.config.outputs.options import (
+    build_output_config,
+    read_filter,
+    read_http_url,
+    read_tls,
+    require_options,
+)
 from garrison.config.sections.reading import Section
 from garrison.config.settings import without_secrets
 
@@ -60,9 +66,9 @@ class ScriptConfig(Options):
 
 def read_integration(section: Section) -> OutputConfig:
     """Return one `<integration>`. Its default time limit leaves room for the script's own retries."""
-    require(section, "name")
+    require_options(section, "name")
     script = read_options(section, ScriptConfig(is_json=section.text("alert_format", "").startswith("json")))
-    config = output_of(
+    config = build_output_config(
         section, "script", script.name, script, read_filter(section, "event_location"), is_json=script.is_json
     )
     own_s = 0 if section.has("send_timeout") else script.timeout_s * (script.retries + 1)
@@ -95,14 +101,14 @@ class SyslogOutputConfig(Options):
 
 def read_syslog_output(section: Section) -> OutputConfig:
     """Return one `<syslog_output>`. An `<ssl>` block allows no other protocol than TLS."""
-    require(section, "server")
+    require_options(section, "server")
     tls = read_tls(section)
     protocols = ("udp", "tcp", "tls") if tls is None else ("tls",)
     protocol = section.choice("protocol", protocols[0], protocols)
     syslog = read_options(
         section, SyslogOutputConfig(port=6514 if protocol == "tls" else 514, protocol=protocol, tls=tls)
     )
-    return output_of(
+    return build_output_config(
         section,
         "syslog",
         f"syslog-{syslog.server}",
@@ -157,15 +163,17 @@ def read_indexer(section: Section) -> OutputConfig | None:
                 section.element.line, "section <indexer> has no effect", "add <enabled>yes</enabled>"
             )
         return None
-    require(section, "hosts")
+    require_options(section, "hosts")
     hosts = []
     for block in section.sections("hosts"):
-        require(block, "host")
-        hosts += [http_url(block, each).rstrip("/") for each in block.each("host")]
+        require_options(block, "host")
+        hosts += [read_http_url(block, host_element).rstrip("/") for host_element in block.each("host")]
         block.finish()
     schema = section.choice("schema", "wazuh", SCHEMAS)
     indexer = IndexerConfig(hosts=tuple(hosts), tls=read_tls(section))
     if schema != "wazuh":
         indexer = replace(indexer, index_prefix=f"garrison-{schema}-", sends_states=False)
     indexer = read_options(section, indexer)
-    return replace(output_of(section, "indexer", "indexer", indexer, read_filter(section)), schema=schema)
+    return replace(
+        build_output_config(section, "indexer", "indexer", indexer, read_filter(section)), schema=schema
+    )

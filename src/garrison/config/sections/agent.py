@@ -22,7 +22,7 @@ from garrison.config.options import (
     read_sections,
 )
 from garrison.config.sections import checks
-from garrison.config.sections.reading import Diagnostics, Section, whole
+from garrison.config.sections.reading import Diagnostics, Section, parse_whole_number
 from garrison.config.xml import XmlElement
 
 UNSET_ADDRESSES = ("MANAGER_IP", "0.0.0.0")
@@ -62,7 +62,7 @@ def read_client(sections: list[Section], faults: Diagnostics) -> ClientConfig:
     config = ClientConfig()
     wrong_before = faults.error_count
     for section in sections:
-        config = _client(section, config)
+        config = _read_client_block(section, config)
     if not config.servers and faults.error_count == wrong_before:
         line = sections[-1].element.line if sections else 0
         expected = "add <server><address>ADDRESS</address></server> to <client>"
@@ -71,26 +71,29 @@ def read_client(sections: list[Section], faults: Diagnostics) -> ClientConfig:
         seconds = 3 * config.notify_time_s
         given = [element for section in sections for element in section.element.named("time-reconnect")]
         if given:
-            found = f"<time-reconnect> is not longer than <notify_time>, so {seconds} s are used"
-            faults.warn(given[-1].line, found, f"set more than {config.notify_time_s} s")
+            message = f"<time-reconnect> is not longer than <notify_time>, so {seconds} s are used"
+            faults.warn(given[-1].line, message, f"set more than {config.notify_time_s} s")
         config = replace(config, time_reconnect_s=seconds)
     return config
 
 
-def _client(section: Section, before: ClientConfig) -> ClientConfig:
-    servers = [*before.servers, *filter(None, (_server(server) for server in section.sections("server")))]
-    servers += _flat_servers(section)
+def _read_client_block(section: Section, before: ClientConfig) -> ClientConfig:
+    servers = [
+        *before.servers,
+        *filter(None, (_read_server(server) for server in section.sections("server"))),
+    ]
+    servers += _read_deprecated_servers(section)
     enrollment = section.only("enrollment")
     config = replace(
         read_options(section, before),
         servers=tuple(servers),
-        enrollment=_enrollment(enrollment) if enrollment is not None else before.enrollment,
+        enrollment=_read_enrollment(enrollment) if enrollment is not None else before.enrollment,
     )
     section.finish()
     return config
 
 
-def _server(section: Section) -> ServerConfig | None:
+def _read_server(section: Section) -> ServerConfig | None:
     config = read_sections([section], ServerConfig())
     if config.address in UNSET_ADDRESSES or not config.address:
         if not section.element.named("address"):
@@ -100,7 +103,7 @@ def _server(section: Section) -> ServerConfig | None:
     return config
 
 
-def _flat_servers(section: Section) -> list[ServerConfig]:
+def _read_deprecated_servers(section: Section) -> list[ServerConfig]:
     """The deprecated form: `server-ip` and `server-hostname`, with one port and protocol for all."""
     port = section.number("port", 1514, 1, 65535)
     protocol = cast(Any, section.choice("protocol", "tcp", ("tcp", "udp")))
@@ -115,12 +118,12 @@ def _flat_servers(section: Section) -> list[ServerConfig]:
     return servers
 
 
-def _enrollment(section: Section) -> EnrollmentConfig:
+def _read_enrollment(section: Section) -> EnrollmentConfig:
     config = read_sections([section], EnrollmentConfig())
     if config.use_source_ip and config.agent_address:
         line = section.element.line
-        found = "<use_source_ip> and <agent_address> exclude each other"
-        section.faults.add(line, found, "use only one of them")
+        message = "<use_source_ip> and <agent_address> exclude each other"
+        section.faults.add(line, message, "use only one of them")
     return config
 
 
@@ -143,20 +146,22 @@ def read_localfile(section: Section) -> LocalfileConfig | None:
     multiline = section.last("multiline_regex")
     config = replace(
         config,
-        frequency_s=_frequency(section, config.frequency_s),
-        max_size=_max_size(section, config.max_size),
-        labels=_localfile_labels(section),
-        multiline_match=_word(section, multiline, "match", ("start", "all", "end")),
-        multiline_replace=_word(section, multiline, "replace", ("no-replace", "none", "wspace", "tab")),
-        multiline_timeout_s=_multiline_timeout(section, multiline, config.multiline_timeout_s),
-        filters=_filters(section),
+        frequency_s=_read_frequency(section, config.frequency_s),
+        max_size=_read_max_size(section, config.max_size),
+        labels=_read_localfile_labels(section),
+        multiline_match=_read_attribute_choice(section, multiline, "match", ("start", "all", "end")),
+        multiline_replace=_read_attribute_choice(
+            section, multiline, "replace", ("no-replace", "none", "wspace", "tab")
+        ),
+        multiline_timeout_s=_read_multiline_timeout(section, multiline, config.multiline_timeout_s),
+        filters=_read_journald_filters(section),
         line=section.element.line,
     )
     section.finish()
     if is_known and not _has_source(config):
         missing = "command" if log_format in _COMMAND_FORMATS else "location"
-        found = f"<localfile> has no <{missing}>, which log format '{log_format}' needs"
-        section.faults.add(section.element.line, found, f"add a <{missing}>")
+        message = f"<localfile> has no <{missing}>, which log format '{log_format}' needs"
+        section.faults.add(section.element.line, message, f"add a <{missing}>")
     return config if is_known and _has_source(config) else None
 
 
@@ -168,10 +173,10 @@ def _has_source(config: LocalfileConfig) -> bool:
 
 def _is_multi_line(log_format: str) -> bool:
     word, _, count = log_format.partition(":")
-    return word == "multi-line" and (whole(count.strip()) or 0) > 0
+    return word == "multi-line" and (parse_whole_number(count.strip()) or 0) > 0
 
 
-def _frequency(section: Section, default: int) -> int:
+def _read_frequency(section: Section, default: int) -> int:
     words = {"hourly": 3600, "daily": 86400}
     element = section.last("frequency")
     if element is not None and element.text in words:
@@ -179,7 +184,7 @@ def _frequency(section: Section, default: int) -> int:
     return section.number("frequency", default, 1, 10**9)
 
 
-def _max_size(section: Section, default: int) -> int:
+def _read_max_size(section: Section, default: int) -> int:
     element = section.last("only-future-events")
     text = element.attributes.get("max-size") if element is not None else None
     if element is None or text is None:
@@ -188,41 +193,43 @@ def _max_size(section: Section, default: int) -> int:
     number = text.rstrip("BKMGkmgb")
     unit = text[len(number) :].upper() or "B"
     unit = unit if unit.endswith("B") else unit + "B"
-    size = whole(number)
+    size = parse_whole_number(number)
     if size is None or unit not in units:
-        section.wrong_attribute(element, "max-size", "a size such as 10MB")
+        section.report_invalid_attribute(element, "max-size", "a size such as 10MB")
         return default
     return size * units[unit]
 
 
-def _word(section: Section, element: XmlElement | None, name: str, words: tuple[str, ...]) -> str:
+def _read_attribute_choice(
+    section: Section, element: XmlElement | None, name: str, words: tuple[str, ...]
+) -> str:
     """An attribute that is one of `words`; the first one is the default."""
     if element is None or name not in element.attributes:
         return words[0]
     if element.attributes[name] not in words:
-        section.wrong_attribute(element, name, "one of " + ", ".join(words))
+        section.report_invalid_attribute(element, name, "one of " + ", ".join(words))
         return words[0]
     return element.attributes[name]
 
 
-def _multiline_timeout(section: Section, element: XmlElement | None, default: int) -> int:
+def _read_multiline_timeout(section: Section, element: XmlElement | None, default: int) -> int:
     if element is None or "timeout" not in element.attributes:
         return default
-    seconds = whole(element.attributes["timeout"])
+    seconds = parse_whole_number(element.attributes["timeout"])
     if seconds is None or not 1 <= seconds <= 120:
-        section.wrong_attribute(element, "timeout", "a whole number from 1 to 120")
+        section.report_invalid_attribute(element, "timeout", "a whole number from 1 to 120")
         return default
     return seconds
 
 
-def _filters(section: Section) -> tuple[JournaldFilterConfig, ...]:
+def _read_journald_filters(section: Section) -> tuple[JournaldFilterConfig, ...]:
     filters = []
     for element in section.each("filter"):
         if not element.attributes.get("field") or not element.text:
             expected = 'write it as in <filter field="_SYSTEMD_UNIT">^ssh</filter>'
             section.faults.add(element.line, "<filter> needs a field and an expression", expected)
             continue
-        ignores = _word(section, element, "ignore_if_missing", ("no", "yes")) == "yes"
+        ignores = _read_attribute_choice(section, element, "ignore_if_missing", ("no", "yes")) == "yes"
         filters.append(
             JournaldFilterConfig(
                 field=element.attributes["field"], pattern=element.text, ignore_if_missing=ignores
@@ -231,7 +238,7 @@ def _filters(section: Section) -> tuple[JournaldFilterConfig, ...]:
     return tuple(filters)
 
 
-def _localfile_labels(section: Section) -> tuple[LabelConfig, ...]:
+def _read_localfile_labels(section: Section) -> tuple[LabelConfig, ...]:
     labels = []
     for element in section.each("label"):
         key = element.attributes.get("key", "")

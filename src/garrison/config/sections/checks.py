@@ -80,7 +80,7 @@ def is_inside_home(text: str) -> bool:
     )
 
 
-def regex_check(text: str) -> str | None:
+def check_regex(text: str) -> str | None:
     """Check the syntax of an OS_Regex."""
     depth = at = 0
     while at < len(text):

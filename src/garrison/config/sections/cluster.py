@@ -17,7 +17,7 @@ from garrison.config.options import (
     read_sections,
 )
 from garrison.config.sections.checks import is_host
-from garrison.config.sections.reading import Diagnostics, Section, whole
+from garrison.config.sections.reading import Diagnostics, Section, parse_whole_number
 from garrison.config.xml import XmlElement
 from garrison.core.log import printable
 
@@ -34,19 +34,23 @@ def read_cluster(sections: list[Section], faults: Diagnostics) -> ClusterConfig:
     if len(sections) > 1:
         faults.warn(section.element.line, "there are multiple cluster sections", "only the last one is used")
     config = read_options(section, ClusterConfig())
-    disabled = _disabled(section)
+    disabled = _read_disabled(section)
     nodes = section.only("nodes")
-    node_elements = [each for each in nodes.each("node") if each.text] if nodes is not None else []
+    node_elements = (
+        [node_element for node_element in nodes.each("node") if node_element.text]
+        if nodes is not None
+        else []
+    )
     balance = section.only("balance")
     config = replace(
         config,
         present=True,
         disabled=disabled,
         node_name=_safe_node_name(section, config.node_name),
-        node_type=_node_type(section),
-        key=_key(section, disabled),
-        port=_port(section, "port", config.port),
-        engine_port=_port(section, "engine_port", config.engine_port),
+        node_type=_read_node_type(section),
+        key=_read_key(section, disabled),
+        port=_read_port(section, "port", config.port),
+        engine_port=_read_port(section, "engine_port", config.engine_port),
         balance=read_sections([balance] if balance else [], config.balance),
         lines=tuple((element.name, element.line) for element in (section.element, *section.element.children)),
     )
@@ -57,46 +61,46 @@ def read_cluster(sections: list[Section], faults: Diagnostics) -> ClusterConfig:
     if disabled:
         config = replace(config, nodes=tuple(element.text for element in node_elements))
     else:
-        config = replace(config, nodes=_nodes(section, node_elements, config))
+        config = replace(config, nodes=_read_nodes(section, node_elements, config))
         if config.port == config.engine_port:
             line = section.element.line
             faults.add(line, "<port> and <engine_port> are the same", "use two different ports")
     return config
 
 
-def _disabled(section: Section) -> bool:
+def _read_disabled(section: Section) -> bool:
     element = section.last("disabled")
     if element is None:
         return False
     if element.text not in ("yes", "no"):
-        found = (
+        message = (
             f"Allowed values for 'disabled' field are 'yes' and 'no'. Found: '{printable(element.text, 60)}'"
         )
-        section.faults.add(element.line, found, "")
+        section.faults.add(element.line, message, "")
     return element.text == "yes"
 
 
-def _node_type(section: Section) -> Literal["master", "worker"]:
+def _read_node_type(section: Section) -> Literal["master", "worker"]:
     element = section.last("node_type")
     if element is None:
         return "master"
     if element.text == "client":
-        found = "Deprecated node type 'client'. Using 'worker' instead."
-        section.faults.warn(element.line, found, "write worker")
+        message = "Deprecated node type 'client'. Using 'worker' instead."
+        section.faults.warn(element.line, message, "write worker")
         return "worker"
     if element.text not in ("master", "worker"):
-        found = f"Invalid node type {printable(element.text, 60)}. Correct values are master and worker"
-        section.faults.add(element.line, found, "")
+        message = f"Invalid node type {printable(element.text, 60)}. Correct values are master and worker"
+        section.faults.add(element.line, message, "")
         return "master"
     return cast(Literal["master", "worker"], element.text)
 
 
-def _key(section: Section, disabled: bool) -> str:
+def _read_key(section: Section, disabled: bool) -> str:
     element = section.last("key")
     if section.has("identity"):
         if element is not None:
-            found = "<cluster> has both a <key> and an <identity>"
-            section.faults.add(element.line, found, "use only one of them")
+            message = "<cluster> has both a <key> and an <identity>"
+            section.faults.add(element.line, message, "use only one of them")
         return ""
     if disabled:
         return element.raw if element is not None and _KEY.fullmatch(element.raw) else ""
@@ -105,13 +109,13 @@ def _key(section: Section, disabled: bool) -> str:
         section.faults.add(section.element.line, "Unspecified key", expected)
         return ""
     if not _KEY.fullmatch(element.raw):
-        found = "Key must be 32 characters long and only have alphanumeric characters"
-        section.faults.add(element.line, found, f"remove blanks around it, or use a new key; {_MAKE_KEY}")
+        message = "Key must be 32 characters long and only have alphanumeric characters"
+        section.faults.add(element.line, message, f"remove blanks around it, or use a new key; {_MAKE_KEY}")
         return ""
     return element.raw
 
 
-def _port(section: Section, name: str, default: int) -> int:
+def _read_port(section: Section, name: str, default: int) -> int:
     element = section.last(name)
     if element is None:
         return default
@@ -119,14 +123,14 @@ def _port(section: Section, name: str, default: int) -> int:
         expected = "expected a whole number from 1025 to 65534"
         section.faults.add(element.line, "Cluster port must be an integer.", expected)
         return default
-    port = whole(element.text)
+    port = parse_whole_number(element.text)
     if port is None or not 1024 < port < 65535:
         section.faults.add(element.line, "Port must be higher than 1024 and lower than 65535.", "")
         return default
     return port
 
 
-def _nodes(section: Section, elements: list[XmlElement], config: ClusterConfig) -> tuple[str, ...]:
+def _read_nodes(section: Section, elements: list[XmlElement], config: ClusterConfig) -> tuple[str, ...]:
     """The engine members. On a master, a reserved word such as `localhost` stands for this node."""
     faults, is_master = section.faults, config.node_type == "master"
     own = config.advertised_addr or (OWN_NODE if config.bind_addr in EVERYWHERE else config.bind_addr)
@@ -139,11 +143,11 @@ def _nodes(section: Section, elements: list[XmlElement], config: ClusterConfig) 
         faults.add(line, f"Invalid elements in node fields: {named}.", expected)
         return ()
     if not elements:
-        found = "<nodes> lists no <node>, so this node is the only member"
-        faults.warn(section.element.line, found, "add the addresses at which the nodes reach each other")
+        message = "<nodes> lists no <node>, so this node is the only member"
+        faults.warn(section.element.line, message, "add the addresses at which the nodes reach each other")
     for element in reserved:
-        found = f"'{element.text}' in <nodes> {'means this node' if is_master else 'is ignored'}"
-        faults.warn(element.line, found, "write the address at which the other nodes reach it")
+        message = f"'{element.text}' in <nodes> {'means this node' if is_master else 'is ignored'}"
+        faults.warn(element.line, message, "write the address at which the other nodes reach it")
     texts = [own if element in reserved else element.text for element in elements] or [own]
     if not is_master:
         texts = [element.text for element in elements if element not in reserved]
@@ -156,8 +160,8 @@ def _nodes(section: Section, elements: list[XmlElement], config: ClusterConfig) 
             "list one, three or five nodes",
         )
     elif len(nodes) % 2 == 0:
-        found = f"{len(nodes)} nodes tolerate no more failures than {len(nodes) - 1}"
-        faults.warn(last, found, "list an odd number of nodes")
+        message = f"{len(nodes)} nodes tolerate no more failures than {len(nodes) - 1}"
+        faults.warn(last, message, "list an odd number of nodes")
     return nodes
 
 
@@ -166,8 +170,8 @@ def _check_nodes(faults: Diagnostics, elements: list[XmlElement]) -> None:
     for element in elements:
         if not is_host(element.text):
             shown = printable(element.text, 60)
-            found = f"invalid value for element 'node': '{shown}'"
-            faults.add(element.line, found, "expected an address or a host name")
+            message = f"invalid value for element 'node': '{shown}'"
+            faults.add(element.line, message, "expected an address or a host name")
         elif element.text in seen:
             faults.add(element.line, f"node '{element.text}' is listed twice", "list each node once")
         seen.add(element.text)

@@ -25,30 +25,30 @@ def read_history(sections: list[Section]) -> HistoryConfig:
         if hosts is not None:
             config = read_options(hosts, config, "hosts")
             hosts.finish()
-        alerts = _retention(section.only("alerts"), config.alerts)
+        alerts = _read_retention(section.only("alerts"), config.alerts)
         config = replace(
             config,
-            alert_files=_file_retention(section.only("alert_files"), config.alert_files, alerts),
-            archive_files=_file_retention(section.only("archive_files"), config.archive_files, alerts),
+            alert_files=_read_file_retention(section.only("alert_files"), config.alert_files, alerts),
+            archive_files=_read_file_retention(section.only("archive_files"), config.archive_files, alerts),
             alerts=alerts,
-            events=_retention(events, config.events),
-            bucket=_bucket(bucket) if bucket else config.bucket,
+            events=_read_retention(events, config.events),
+            bucket=_read_bucket(bucket) if bucket else config.bucket,
         )
         section.finish()
     return config
 
 
-def _file_retention(
+def _read_file_retention(
     section: Section | None, former: RetentionConfig | None, alerts: RetentionConfig
 ) -> RetentionConfig | None:
     return (
         former
         if section is None
-        else _retention(section, former or RetentionConfig(max_age_s=alerts.max_age_s))
+        else _read_retention(section, former or RetentionConfig(max_age_s=alerts.max_age_s))
     )
 
 
-def _retention(section: Section | None, former: RetentionConfig) -> RetentionConfig:
+def _read_retention(section: Section | None, former: RetentionConfig) -> RetentionConfig:
     if section is None:
         return former
     config = read_options(section, former)
@@ -60,7 +60,7 @@ def _retention(section: Section | None, former: RetentionConfig) -> RetentionCon
     return config
 
 
-def _bucket(section: Section) -> HistoryBucketConfig:
+def _read_bucket(section: Section) -> HistoryBucketConfig:
     config = read_options(section, HistoryBucketConfig())
     if section.last("url") is None:
         section.faults.add(section.element.line, "<s3> has no <url>", "add <url>s3://bucket/prefix</url>")

@@ -81,17 +81,17 @@ class LogPattern:
         if is_cut := len(line) > MAX_COUNTED_BYTES:
             line = line[:MAX_COUNTED_BYTES] + b"\0"  # so that `$` does not match at the cut
         began = time.thread_time()
-        found: bool | None = None
+        is_match: bool | None = None
         try:
-            found = self._counted.search(line) is not None
+            is_match = self._counted.search(line) is not None
         except pcre2.LibraryError:
             self._slow += 1
         self._slow += int((time.thread_time() - began) / SLOW_S)
         self.is_given_up = self._slow >= MAX_SLOW
-        return None if is_cut and not found else found
+        return None if is_cut and not is_match else is_match
 
 
-def slow_line(source: str) -> str:
+def find_slow_line(source: str) -> str:
     """The beginning of a line that blocks the engine of stock agents; empty when none is found.
 
     Nested repetition multiplies the ways to match a line: `(a+)+$` has 2 to the power of 35 for 36 times `a`. The trial
@@ -99,12 +99,12 @@ def slow_line(source: str) -> str:
     line lacks a required letter. The pattern is also tried from each group on, because no such line gets past a fixed
     text before the group. The trial finds the common cases and is no proof.
     """
-    groups = [found.start() for found in re.finditer(r"\\.|\(", source) if found[0] == "("]
+    groups = [match.start() for match in re.finditer(r"\\.|\(", source) if match[0] == "("]
     starts = dict.fromkeys([0, *groups[:MAX_TRIED_GROUPS]])
-    return next(filter(None, (_slow_start(source[start:]) for start in starts)), "")
+    return next(filter(None, (_find_slow_prefix(source[start:]) for start in starts)), "")
 
 
-def _slow_start(source: str) -> str:
+def _find_slow_prefix(source: str) -> str:
     try:
         compiled = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_TRIED_STEPS + os.fsencode(source), jit=False)
     except pcre2.LibraryError:  # it begins inside of another group

@@ -26,7 +26,7 @@ from garrison.config.options import (
     read_sections,
 )
 from garrison.config.sections import checks
-from garrison.config.sections.reading import Diagnostics, Section, whole
+from garrison.config.sections.reading import Diagnostics, Section, parse_whole_number
 from garrison.core.log import printable
 
 _MAX_SESSIONS, _MAX_SESSION_S, _MAX_BEFORE_REFUSAL = 500, 31_536_000, 65_534
@@ -51,14 +51,14 @@ def read_ruleset(sections: list[Section]) -> RulesetConfig:
     for section in sections:
         config = replace(
             read_options(section, config),
-            decoder_dirs=config.decoder_dirs + _folders(section, "decoder_dir"),
-            rule_dirs=config.rule_dirs + _folders(section, "rule_dir"),
+            decoder_dirs=config.decoder_dirs + _read_folders(section, "decoder_dir"),
+            rule_dirs=config.rule_dirs + _read_folders(section, "rule_dir"),
         )
         section.finish()
     return config
 
 
-def _folders(section: Section, name: str) -> tuple[FolderConfig, ...]:
+def _read_folders(section: Section, name: str) -> tuple[FolderConfig, ...]:
     folders = []
     section.allow(name, "pattern")
     for element in section.each(name):
@@ -85,7 +85,10 @@ def read_rule_test(sections: list[Section]) -> RuleTestConfig:
             section.faults.warn(element.line, found, f"{_MAX_SESSION_S} s are used")
             config = replace(config, session_timeout_s=_MAX_SESSION_S)
         threads = section.text("threads", None)
-        if threads not in (None, "auto") and not 1 <= (whole(threads or "") or 0) <= _MAX_BEFORE_REFUSAL:
+        if (
+            threads not in (None, "auto")
+            and not 1 <= (parse_whole_number(threads or "") or 0) <= _MAX_BEFORE_REFUSAL
+        ):
             element = section.last("threads")
             assert element is not None
             section.wrong(element, f"a whole number from 1 to {_MAX_BEFORE_REFUSAL}, or auto")
@@ -95,7 +98,7 @@ def read_rule_test(sections: list[Section]) -> RuleTestConfig:
 
 def read_labels(sections: list[Section]) -> tuple[LabelConfig, ...]:
     """All labels. The last value of a repeated key counts; keys that begin with `_` are ignored."""
-    found: dict[str, LabelConfig] = {}
+    labels: dict[str, LabelConfig] = {}
     for section in sections:
         section.allow("label", "key", "hidden")
         for element in section.each("label"):
@@ -109,11 +112,11 @@ def read_labels(sections: list[Section]) -> tuple[LabelConfig, ...]:
                 ignored = f"label '{printable(key, 60)}' is ignored"
                 section.faults.warn(element.line, ignored, "a key must not begin with '_'")
             elif hidden not in ("yes", "no"):
-                section.wrong_attribute(element, "hidden", "yes or no")
+                section.report_invalid_attribute(element, "hidden", "yes or no")
             else:
-                found[key] = LabelConfig(key=key, value=element.text, hidden=hidden == "yes")
+                labels[key] = LabelConfig(key=key, value=element.text, hidden=hidden == "yes")
         section.finish()
-    return tuple(found.values())
+    return tuple(labels.values())
 
 
 def read_remote(section: Section) -> RemoteConfig:
@@ -125,11 +128,11 @@ def read_remote(section: Section) -> RemoteConfig:
     config = replace(
         config,
         port=514 if is_syslog and section.last("port") is None else config.port,
-        protocols=_protocols(section, config.connection),
+        protocols=_read_protocols(section, config.connection),
         has_default_protocols=is_syslog and section.last("protocol") is None,
-        proxy_trusted=_networks(section, "proxy_trusted"),
-        allowed_ips=_networks(section, "allowed-ips"),
-        denied_ips=_networks(section, "denied-ips"),
+        proxy_trusted=_read_networks(section, "proxy_trusted"),
+        allowed_ips=_read_networks(section, "allowed-ips"),
+        denied_ips=_read_networks(section, "denied-ips"),
     )
     section.finish()
     line, faults = section.element.line, section.faults
@@ -139,19 +142,19 @@ def read_remote(section: Section) -> RemoteConfig:
         )
         faults.add(line, "<proxy_protocol> needs <proxy_trusted>", expected)
     if config.proxy_trusted and not config.proxy_protocol:
-        found = "<proxy_trusted> has no effect without <proxy_protocol>"
-        faults.warn(line, found, "add <proxy_protocol>yes</proxy_protocol>")
+        message = "<proxy_trusted> has no effect without <proxy_protocol>"
+        faults.warn(line, message, "add <proxy_protocol>yes</proxy_protocol>")
     if is_syslog:
         if not config.allowed_ips:
-            found = "the syslog port stays closed, because <remote> has no <allowed-ips>"
-            faults.warn(line, found, "add <allowed-ips> with the address or network of the senders")
+            message = "the syslog port stays closed, because <remote> has no <allowed-ips>"
+            faults.warn(line, message, "add <allowed-ips> with the address or network of the senders")
     elif config.allowed_ips or config.denied_ips:
-        found = "<allowed-ips> and <denied-ips> have no effect on agents"
-        faults.warn(line, found, "they apply only to <connection>syslog</connection>")
+        message = "<allowed-ips> and <denied-ips> have no effect on agents"
+        faults.warn(line, message, "they apply only to <connection>syslog</connection>")
     return config
 
 
-def _protocols(section: Section, connection: str) -> frozenset[Protocol]:
+def _read_protocols(section: Section, connection: str) -> frozenset[Protocol]:
     """Syslog without `<protocol>` takes both, because stock managers then use TCP, and Garrison 0.3.0 used UDP."""
     element = section.last("protocol")
     if element is None:
@@ -163,7 +166,7 @@ def _protocols(section: Section, connection: str) -> frozenset[Protocol]:
     return cast(frozenset[Protocol], frozenset(known))
 
 
-def _networks(section: Section, name: str) -> tuple[str, ...]:
+def _read_networks(section: Section, name: str) -> tuple[str, ...]:
     values = []
     for element in section.each(name):
         if element.text == "any" and name != "proxy_trusted":
@@ -195,7 +198,7 @@ def read_auth(sections: list[Section], faults: Diagnostics) -> AuthConfig:
 def read_auth_over(section: Section, default: AuthConfig) -> AuthConfig:
     """The options of the block; `default` has the values of the others."""
     config = replace(
-        _with_agents(section, read_options(section, default)), force=_force(section, default.force)
+        _with_agents(section, read_options(section, default)), force=_read_force(section, default.force)
     )
     if section.has("key_request"):
         line = section.element.named("key_request")[0].line
@@ -205,18 +208,18 @@ def read_auth_over(section: Section, default: AuthConfig) -> AuthConfig:
     return config
 
 
-def _force(section: Section, default: ForceConfig) -> ForceConfig:
+def _read_force(section: Section, default: ForceConfig) -> ForceConfig:
     force = section.only("force")
-    old = _old_force(section, default, is_overruled=force is not None)
+    old = _read_deprecated_force(section, default, is_overruled=force is not None)
     if force is None:
         return old
-    is_enabled = _disconnected_enabled(force, default.disconnected_time_enabled)
+    is_enabled = _read_disconnected_enabled(force, default.disconnected_time_enabled)
     config = replace(read_options(force, default), disconnected_time_enabled=is_enabled)
     force.finish()
     return config
 
 
-def _disconnected_enabled(force: Section, default: bool) -> bool:
+def _read_disconnected_enabled(force: Section, default: bool) -> bool:
     """The attribute of `disconnected_time`, which counts even when the element is empty."""
     force.allow("disconnected_time", "enabled")
     elements = [element for element in force.each("disconnected_time") if "enabled" in element.attributes]
@@ -224,11 +227,11 @@ def _disconnected_enabled(force: Section, default: bool) -> bool:
         return default
     word = elements[-1].attributes["enabled"]
     if word not in ("yes", "no"):
-        force.wrong_attribute(elements[-1], "enabled", "yes or no")
+        force.report_invalid_attribute(elements[-1], "enabled", "yes or no")
     return word != "no"
 
 
-def _old_force(section: Section, default: ForceConfig, *, is_overruled: bool) -> ForceConfig:
+def _read_deprecated_force(section: Section, default: ForceConfig, *, is_overruled: bool) -> ForceConfig:
     insert, time = section.last("force_insert"), section.last("force_time")
     for element in (insert, time):
         if element is not None:

@@ -34,12 +34,14 @@ _MAX_FAULTS = 500
 """Errors and warnings of one file, each."""
 
 
-def whole(text: str) -> int | None:
+def parse_whole_number(text: str) -> int | None:
     """The number in ASCII digits; None for other text and for more than 18 digits."""
     return int(text) if text.isascii() and text.isdigit() and len(text) <= 18 else None
 
 
-def unrepaired(warnings: Iterable[Diagnostic], in_use: Iterable[Diagnostic] = ()) -> list[Diagnostic]:
+def find_new_tolerated_errors(
+    warnings: Iterable[Diagnostic], in_use: Iterable[Diagnostic] = ()
+) -> list[Diagnostic]:
     """Return the tolerated faults among `warnings` as errors, except those that the configuration `in_use` has too."""
     known = {(fault.found, fault.expected) for fault in in_use}
     return [
@@ -118,8 +120,8 @@ class Section:
         self._known.add(name)
         self._single.add(name)
         self._texts.add(name)
-        found = [child for child in self.element.named(name) if child.text or child.children]
-        return found[-1] if found else None
+        elements = [child for child in self.element.named(name) if child.text or child.children]
+        return elements[-1] if elements else None
 
     def each(self, name: str) -> list[XmlElement]:
         """All non-empty elements of that name."""
@@ -137,8 +139,8 @@ class Section:
     def only(self, name: str) -> Section | None:
         """The last element of that name as a section; `finish` warns about earlier ones."""
         self._single.add(name)
-        found = self.sections(name)
-        return found[-1] if found else None
+        sections = self.sections(name)
+        return sections[-1] if sections else None
 
     def allow(self, name: str, *attributes: str) -> None:
         """Elements of that name may carry these attributes."""
@@ -189,7 +191,7 @@ class Section:
         element = self.last(name)
         if element is None:
             return default
-        number = whole(element.text)
+        number = parse_whole_number(element.text)
         if number is None or not minimum <= number <= maximum:
             self.wrong(element, f"a whole number from {minimum} to {maximum}")
             return default
@@ -199,8 +201,8 @@ class Section:
         """The lowest level of a filter. Stock files set a level above 16 to let nothing pass."""
         level, element = self.number(name, default, 0, 2**31 - 1), self.last(name)
         if level > MAX_RULE_LEVEL and element is not None:
-            found = f"no alert reaches the level {level} of <{name}>"
-            self.faults.warn(element.line, found, f"the highest level of a rule is {MAX_RULE_LEVEL}")
+            message = f"no alert reaches the level {level} of <{name}>"
+            self.faults.warn(element.line, message, f"the highest level of a rule is {MAX_RULE_LEVEL}")
         return level
 
     def interval(self, name: str, default: T, min_s: int = 0) -> int | T:
@@ -228,9 +230,9 @@ class Section:
     def wrong(self, element: XmlElement, expected: str, *, is_tolerated: bool = False) -> None:
         """Add an error about the value of `element`; `expected` describes valid values."""
         shown = printable(without_secrets(element.text), _SHOWN_CHARS)
-        found = f"invalid value for element '{element.name}': '{shown}'"
+        message = f"invalid value for element '{element.name}': '{shown}'"
         report = self.faults.tolerate if is_tolerated else self.faults.add
-        report(element.line, found, f"expected {expected}")
+        report(element.line, message, f"expected {expected}")
 
     def not_honored(self, element: XmlElement, outcome: str) -> None:
         """Add a warning about a value with which a stock manager starts; `outcome` says what happens instead."""
@@ -251,11 +253,11 @@ class Section:
         if errors and (element := self.last(name)) is not None:
             self.not_honored(element, f"{errors[0].expected}; the default is used")
 
-    def wrong_attribute(self, element: XmlElement, name: str, expected: str) -> None:
+    def report_invalid_attribute(self, element: XmlElement, name: str, expected: str) -> None:
         """Add an error about the value of an attribute; `expected` describes valid values."""
         shown = printable(element.attributes[name], _SHOWN_CHARS)
-        found = f"invalid value for attribute '{name}' of <{element.name}>: '{shown}'"
-        self.faults.add(element.line, found, f"expected {expected}")
+        message = f"invalid value for attribute '{name}' of <{element.name}>: '{shown}'"
+        self.faults.add(element.line, message, f"expected {expected}")
 
     def ignore(self, *names: str) -> None:
         """Accept options without effect, and without a warning."""
@@ -267,8 +269,8 @@ class Section:
         given = [child for child in self.element.children if child.name in names and any(child.leaves())]
         if given:
             words = ", ".join(dict.fromkeys(child.name for child in given))
-            found = f"options of <{self.element.name}> without effect: {printable(words, 1000)}"
-            self.faults.warn(given[0].line, found, "Garrison does not use them")
+            message = f"options of <{self.element.name}> without effect: {printable(words, 1000)}"
+            self.faults.warn(given[0].line, message, "Garrison does not use them")
 
     def warn_deprecated(self, name: str, new: str) -> None:
         """Add a warning for each use of the deprecated option `name`; `new` is its successor."""
@@ -286,8 +288,8 @@ class Section:
         """Report everything in this section that was not read."""
         known = ", ".join(sorted(self._known))
         if self.element.text:
-            found = f"<{self.element.name}> has text outside of its options"
-            self.faults.warn(self.element.line, found, "remove the text, or put it into a comment")
+            message = f"<{self.element.name}> has text outside of its options"
+            self.faults.warn(self.element.line, message, "remove the text, or put it into a comment")
         seen: dict[str, int] = {}
         for child in self.element.children:
             name = child.name
@@ -304,8 +306,8 @@ class Section:
                 self.faults.add(child.line, f"<{name}> contains other elements", "write only its value")
             if name in self._single and (child.text or child.children):
                 if name in seen:
-                    found = f"<{name}> was already set in line {seen[name]}"
-                    self.faults.warn(child.line, found, "only the last one is used")
+                    message = f"<{name}> was already set in line {seen[name]}"
+                    self.faults.warn(child.line, message, "only the last one is used")
                 seen[name] = child.line
             warn_attributes(child, self._attributes.get(name, ()), self.faults)
 
@@ -315,5 +317,5 @@ def warn_attributes(element: XmlElement, known: Iterable[str], faults: Diagnosti
     for name in element.attributes:
         if name not in known:
             shown = printable(name, _SHOWN_CHARS)
-            found = f"attribute '{shown}' of <{element.name}> has no effect"
-            faults.warn(element.line, found, "Garrison does not use it")
+            message = f"attribute '{shown}' of <{element.name}> has no effect"
+            faults.warn(element.line, message, "Garrison does not use it")

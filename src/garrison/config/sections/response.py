@@ -31,7 +31,7 @@ from garrison.config.options import (
     without_effect,
 )
 from garrison.config.sections import checks
-from garrison.config.sections.reading import Section, whole
+from garrison.config.sections.reading import Section, parse_whole_number
 from garrison.config.xml import XmlElement
 
 MAX_TIMEOUT_S = 2**31 - 1
@@ -92,7 +92,7 @@ class ResponseOptions(Options):
     level: int = option(0, number(0, 20), "Rules from this level on start the response; 0: no condition.")
     rules_group: str | None = option(
         None,
-        ValueType("OS_Regex", lambda section, name, before: section.text(name, before, checks.regex_check)),
+        ValueType("OS_Regex", lambda section, name, before: section.text(name, before, checks.check_regex)),
         "Rules whose groups match start the response.",
     )
     timeout_s: int = option(
@@ -122,43 +122,43 @@ def read_agent_responding(sections: Sequence[Section]) -> AgentRespondingConfig:
     """All blocks of an agent, later ones over earlier ones; options for managers are ignored."""
     config = AgentRespondingConfig()
     for section in sections:
-        repeated = _repeated(section) or config.repeated_offenders_min
+        repeated = _read_repeated_offenders(section) or config.repeated_offenders_min
         config = replace(read_options(section, config), repeated_offenders_min=repeated)
         section.finish()
     return config
 
 
-def read_responding(
+def read_active_responses(
     commands: Sequence[Section], responses: Sequence[Section], globals_: Sequence[Section]
 ) -> RespondingConfig:
     """All blocks together. The white list is an option of `<global>`."""
     known: dict[str, CommandConfig] = {}
     for section in commands:
-        command = _command(section)
+        command = _read_command(section)
         if command is not None and known.get(command.name, command) != command:
-            found = f"<command> '{command.name}' is defined twice"
-            section.faults.warn(section.element.line, found, "only the last one is used")
+            message = f"<command> '{command.name}' is defined twice"
+            section.faults.warn(section.element.line, message, "only the last one is used")
         if command is not None:
             known[command.name] = command
     found_responses: list[ResponseConfig] = []
     repeated: tuple[int, ...] = ()
     for section in responses:
-        repeated = _repeated(section) or repeated
-        response = _response(section, known)
+        repeated = _read_repeated_offenders(section) or repeated
+        response = _read_response(section, known)
         section.finish()
         if response is not None:
             found_responses.append(response)
     if len(found_responses) > MAX_RESPONSES:
-        found = f"there are {len(found_responses)} active responses"
-        responses[-1].faults.add(responses[-1].element.line, found, f"at most {MAX_RESPONSES} are allowed")
+        message = f"there are {len(found_responses)} active responses"
+        responses[-1].faults.add(responses[-1].element.line, message, f"at most {MAX_RESPONSES} are allowed")
     return RespondingConfig(
         responses=tuple(dict.fromkeys(found_responses)),
-        white_list=tuple(text for section in globals_ for text in _white_list(section)),
+        white_list=tuple(text for section in globals_ for text in _read_white_list(section)),
         repeated_offenders_min=repeated,
     )
 
 
-def _white_list(section: Section) -> tuple[str, ...]:
+def _read_white_list(section: Section) -> tuple[str, ...]:
     for element in section.each("white_list"):
         if len(element.text) > MAX_WHITE_LIST:
             section.wrong(
@@ -167,7 +167,7 @@ def _white_list(section: Section) -> tuple[str, ...]:
     return section.texts("white_list")
 
 
-def _command(section: Section) -> CommandConfig | None:
+def _read_command(section: Section) -> CommandConfig | None:
     command = read_options(section, CommandConfig())
     name, executable = command.name, command.executable
     if executable and not checks.is_executable(executable) and (element := section.last("executable")):
@@ -175,19 +175,23 @@ def _command(section: Section) -> CommandConfig | None:
         section.not_honored(element, f"no response runs it; expected {expected}")
     for required in ("name", "executable"):
         if section.last(required) is None:
-            found = f"<command> has no <{required}>"
-            section.faults.add(section.element.line, found, "add <name> and <executable>")
+            message = f"<command> has no <{required}>"
+            section.faults.add(section.element.line, message, "add <name> and <executable>")
     section.finish()
     return command if name and executable else None
 
 
-def _repeated(section: Section) -> tuple[int, ...]:
+def _read_repeated_offenders(section: Section) -> tuple[int, ...]:
     """Timeouts in minutes for repeated offenders; empty when none are set."""
     element = section.last("repeated_offenders")
     if element is None:
         return ()
-    minutes = [whole(word.strip()) for word in element.text.split(",")]
-    right = [each for each in minutes if each is not None and 0 < each <= MAX_REPEATED_MIN]
+    minutes = [parse_whole_number(word.strip()) for word in element.text.split(",")]
+    right = [
+        timeout_min
+        for timeout_min in minutes
+        if timeout_min is not None and 0 < timeout_min <= MAX_REPEATED_MIN
+    ]
     if len(right) == len(minutes) > MAX_OFFENSES:
         section.not_honored(element, f"only the first {MAX_OFFENSES} numbers are used")
         return tuple(right[:MAX_OFFENSES])
@@ -197,15 +201,15 @@ def _repeated(section: Section) -> tuple[int, ...]:
     return tuple(right)
 
 
-def _response(section: Section, commands: dict[str, CommandConfig]) -> ResponseConfig | None:
+def _read_response(section: Section, commands: dict[str, CommandConfig]) -> ResponseConfig | None:
     """One active response; None for a disabled or faulty block, and for one with only `repeated_offenders`."""
     options = read_options(section, ResponseOptions())
     is_off, level, group, timeout_s = options.disabled, options.level, options.rules_group, options.timeout_s
     name, place = section.last("command"), section.last("location")
-    if (defined := section.last("agent_id")) is not None and whole(defined.text) == 0:
+    if (defined := section.last("agent_id")) is not None and parse_whole_number(defined.text) == 0:
         defined, is_off = None, is_off or _is_for_manager_as_agent(section, place)
-    agent_id = _agent_id(section) if defined is not None else None
-    rule_ids = _rule_ids(section)
+    agent_id = _read_agent_id(section) if defined is not None else None
+    rule_ids = _read_rule_ids(section)
     if is_off or (name is None and place is None):
         return None
     line, faults = section.element.line, section.faults
@@ -221,13 +225,13 @@ def _response(section: Section, commands: dict[str, CommandConfig]) -> ResponseC
     if not checks.is_executable(command.executable):
         return None
     if timeout_s and not command.allows_timeout:
-        found = f"<timeout> has no effect, because <command> '{command.name}' does not allow one"
-        faults.warn(line, found, "add <timeout_allowed>yes</timeout_allowed> to the command")
+        message = f"<timeout> has no effect, because <command> '{command.name}' does not allow one"
+        faults.warn(line, message, "add <timeout_allowed>yes</timeout_allowed> to the command")
         timeout_s = 0
     if not (level or group or rule_ids):
         expected = "add <level>, <rules_group> or <rules_id>, unless only API calls start it"
         faults.warn(line, f"no rule starts the active response '{command.name}'", expected)
-    places = _places(section, place, agent_id)
+    places = _read_locations(section, place, agent_id)
     if places is None:
         return None
     return ResponseConfig(
@@ -255,7 +259,7 @@ def _is_for_manager_as_agent(section: Section, place: XmlElement | None) -> bool
     return True
 
 
-def _places(section: Section, place: XmlElement, agent_id: str | None) -> frozenset[str] | None:
+def _read_locations(section: Section, place: XmlElement, agent_id: str | None) -> frozenset[str] | None:
     """The places where it runs. Words anywhere in the text count; the manager excludes the other places."""
     text = place.text.lower()
     if _ON_MANAGER.search(text):
@@ -266,24 +270,24 @@ def _places(section: Section, place: XmlElement, agent_id: str | None) -> frozen
         return None
     if "agent" in places and agent_id is None:
         if section.last("agent_id") is None:
-            found = "<location> is defined-agent, but <agent_id> is missing"
-            section.faults.add(place.line, found, "add an id such as <agent_id>001</agent_id>")
+            message = "<location> is defined-agent, but <agent_id> is missing"
+            section.faults.add(place.line, message, "add an id such as <agent_id>001</agent_id>")
         return None
     return places
 
 
-def _agent_id(section: Section) -> str | None:
+def _read_agent_id(section: Section) -> str | None:
     element = section.last("agent_id")
     if element is None:
         return None
-    number = whole(element.text)
+    number = parse_whole_number(element.text)
     if number is None or not 0 < number < 10**8:
         section.wrong(element, "an agent id such as 001; for the manager set <location>server</location>")
         return None
     return f"{number:03d}"
 
 
-def _rule_ids(section: Section) -> tuple[int, ...]:
+def _read_rule_ids(section: Section) -> tuple[int, ...]:
     element = section.last("rules_id")
     if element is None:
         return ()

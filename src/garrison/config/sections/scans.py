@@ -27,7 +27,7 @@ from garrison.config.options import (
     without_effect,
     zero_keeps,
 )
-from garrison.config.sections.reading import Section, whole
+from garrison.config.sections.reading import Section, parse_whole_number
 from garrison.config.xml import XmlElement
 
 INVENTORY_PARTS = tuple(
@@ -219,17 +219,17 @@ def is_scan_section(element: XmlElement) -> bool:
 def with_scan_section(config: ScansConfig, section: Section, *, is_pushed: bool) -> ScansConfig:
     """`config` with the options of one more section. `is_pushed` is True for a section of `agent.conf`."""
     if section.element.name == "syscheck":
-        config = replace(config, syscheck=_syscheck(section, config.syscheck or SyscheckConfig()))
+        config = replace(config, syscheck=_read_syscheck(section, config.syscheck or SyscheckConfig()))
     elif section.element.name == "sca":
-        config = replace(config, sca=_sca(section, config.sca or ScaConfig(), is_pushed))
+        config = replace(config, sca=_read_sca(section, config.sca or ScaConfig(), is_pushed))
     else:
         before = config.syscollector or SyscollectorConfig()
-        config = replace(config, syscollector=_syscollector(section, before, is_pushed))
+        config = replace(config, syscollector=_read_syscollector(section, before, is_pushed))
     section.finish_leniently()
     return config
 
 
-def _syscollector(section: Section, before: SyscollectorConfig, is_pushed: bool) -> SyscollectorConfig:
+def _read_syscollector(section: Section, before: SyscollectorConfig, is_pushed: bool) -> SyscollectorConfig:
     section.allow("ports", "all")
     config, ports = read_options(section, before), section.last("ports")
     for inner in section.sections("synchronization"):
@@ -238,29 +238,35 @@ def _syscollector(section: Section, before: SyscollectorConfig, is_pushed: bool)
     return replace(
         config,
         parts=frozenset(part for part in INVENTORY_PARTS if section.flag(part, part in before.parts)),
-        all_ports=before.all_ports if ports is None else _is_yes(section, ports, "all", before.all_ports),
-        root=before.root if is_pushed else section.text("root", before.root, _absolute_check),
+        all_ports=before.all_ports
+        if ports is None
+        else _read_flag_attribute(section, ports, "all", before.all_ports),
+        root=before.root if is_pushed else section.text("root", before.root, _check_absolute_path),
     )
 
 
-def _absolute_check(path: str) -> str | None:
+def _check_absolute_path(path: str) -> str | None:
     return None if path.startswith("/") else "an absolute path"
 
 
-def _is_yes(section: Section, element: XmlElement, name: str, default: bool = False) -> bool:
+def _read_flag_attribute(section: Section, element: XmlElement, name: str, default: bool = False) -> bool:
     word = element.attributes.get(name)
     if word not in (None, "yes", "no"):
-        section.wrong_attribute(element, name, "'yes' or 'no'")
+        section.report_invalid_attribute(element, name, "'yes' or 'no'")
     return default if word is None else word == "yes"
 
 
-def _syscheck(section: Section, before: SyscheckConfig) -> SyscheckConfig:
+def _read_syscheck(section: Section, before: SyscheckConfig) -> SyscheckConfig:
     section.allow(
         "directories",
         *_CHECK_ATTRIBUTES,
         *(declared.name.partition("@")[2] for _, declared in declared_fields(DirectoryConfig)),
     )
-    added = [each for element in section.each("directories") for each in _directories(section, element)]
+    added = [
+        directory
+        for element in section.each("directories")
+        for directory in _read_directories(section, element)
+    ]
     default = SyscheckConfig()
     config, limit, interval_s = read_options(section, before), before.file_limit, before.sync_interval_s
     for inner in section.sections("file_limit"):
@@ -274,9 +280,11 @@ def _syscheck(section: Section, before: SyscheckConfig) -> SyscheckConfig:
         inner.finish_leniently()
     return replace(
         config,
-        directories=tuple({each.path: each for each in (*before.directories, *added)}.values()),
-        ignore=_path_filter(section, "ignore", before.ignore),
-        nodiff=_path_filter(section, "nodiff", before.nodiff),
+        directories=tuple(
+            {directory.path: directory for directory in (*before.directories, *added)}.values()
+        ),
+        ignore=_read_path_filter(section, "ignore", before.ignore),
+        nodiff=_read_path_filter(section, "nodiff", before.nodiff),
         skipped=frozenset(
             kind for kind in default.skipped if section.flag(f"skip_{kind}", kind in before.skipped)
         ),
@@ -285,22 +293,28 @@ def _syscheck(section: Section, before: SyscheckConfig) -> SyscheckConfig:
     )
 
 
-def _directories(section: Section, element: XmlElement) -> list[DirectoryConfig]:
+def _read_directories(section: Section, element: XmlElement) -> list[DirectoryConfig]:
     """The paths of one element. Its `check_…` attributes count from left to right."""
     checks = frozenset(FILE_CHECKS)
     for name in element.attributes:
         if named := _CHECK_ATTRIBUTES.get(name):
-            checks = checks.union(named) if _is_yes(section, element, name) else checks.difference(named)
-    level = whole(element.attributes.get("recursion_level", "256"))
+            checks = (
+                checks.union(named)
+                if _read_flag_attribute(section, element, name)
+                else checks.difference(named)
+            )
+    level = parse_whole_number(element.attributes.get("recursion_level", "256"))
     if level is None:
-        section.wrong_attribute(element, "recursion_level", f"a whole number from 0 to {MAX_RECURSION_LEVEL}")
+        section.report_invalid_attribute(
+            element, "recursion_level", f"a whole number from 0 to {MAX_RECURSION_LEVEL}"
+        )
     options = DirectoryConfig(
         path="",
         checks=checks,
-        realtime=_is_yes(section, element, "realtime"),
-        whodata=_is_yes(section, element, "whodata"),
-        report_changes=_is_yes(section, element, "report_changes"),
-        follow_symbolic_link=_is_yes(section, element, "follow_symbolic_link"),
+        realtime=_read_flag_attribute(section, element, "realtime"),
+        whodata=_read_flag_attribute(section, element, "whodata"),
+        report_changes=_read_flag_attribute(section, element, "report_changes"),
+        follow_symbolic_link=_read_flag_attribute(section, element, "follow_symbolic_link"),
         recursion_level=min(level or 0, MAX_RECURSION_LEVEL),
         restrict=element.attributes.get("restrict", ""),
         tags=element.attributes.get("tags", "").replace(" ", ""),
@@ -309,31 +323,33 @@ def _directories(section: Section, element: XmlElement) -> list[DirectoryConfig]
     return [replace(options, path=path.rstrip("/") or "/") for path in paths]
 
 
-def _path_filter(section: Section, name: str, before: PathFilterConfig) -> PathFilterConfig:
+def _read_path_filter(section: Section, name: str, before: PathFilterConfig) -> PathFilterConfig:
     section.allow(name, "type")
     prefixes, patterns = list(before.prefixes), list(before.patterns)
     for element in section.each(name):
         kind = element.attributes.get("type")
         if kind not in (None, "sregex"):
-            section.wrong_attribute(element, "type", "'sregex'")
+            section.report_invalid_attribute(element, "type", "'sregex'")
         elif element.text:
             (patterns if kind else prefixes).append(element.text)
     return PathFilterConfig(tuple(prefixes), tuple(patterns))
 
 
-def _sca(section: Section, before: ScaConfig, is_pushed: bool) -> ScaConfig:
+def _read_sca(section: Section, before: ScaConfig, is_pushed: bool) -> ScaConfig:
     policies = list(before.policies)
     for inner in section.sections("policies"):
         inner.allow("policy", "enabled")
         policies += [
             ScaPolicyConfig(
-                path=each.text, enabled=_is_yes(inner, each, "enabled", True), is_pushed=is_pushed
+                path=policy_element.text,
+                enabled=_read_flag_attribute(inner, policy_element, "enabled", True),
+                is_pushed=is_pushed,
             )
-            for each in inner.each("policy")
+            for policy_element in inner.each("policy")
         ]
         inner.finish_leniently()
     interval = section.text("interval", "")
-    months = whole(interval[:-1]) if interval.endswith("M") else None
+    months = parse_whole_number(interval[:-1]) if interval.endswith("M") else None
     return replace(
         read_options(section, before),
         disabled=not section.flag("enabled", not before.disabled),

@@ -45,12 +45,12 @@ class BulkOrder:
 
     def query(self) -> dict[str, str]:
         """Return the parameters of the call. Agents that have reconnected since the selection are not deleted."""
-        found = {"agents_list": ",".join(self.ids)}
+        parameters = {"agents_list": ",".join(self.ids)}
         if self.act == "delete":
-            found |= {"status": ",".join(self.states), "older_than": "0s"}
+            parameters |= {"status": ",".join(self.states), "older_than": "0s"}
         elif self.act not in _PATHS:
-            found["group_id"] = self.group
-        return found
+            parameters["group_id"] = self.group
+        return parameters
 
     def parts(self) -> Iterator[BulkOrder]:
         """Yield the order in parts of at most MAX_IN_A_CALL agents."""
@@ -77,7 +77,7 @@ class BulkOrder:
         }
 
 
-def sent_order(form: FormFields) -> BulkOrder | None:
+def parse_bulk_form(form: FormFields) -> BulkOrder | None:
     """Return the order in a form, or None."""
     ids = tuple(part for part in form["ids"].split(",") if part)[:MAX_SELECTED]
     if form["act"] not in ACTS or not ids:

@@ -52,14 +52,14 @@ class BulkOrders:
 
     def start(self, progress: BulkProgress, calls: Sequence[BulkCall]) -> None:
         """Start the calls one after the other and update `progress`."""
-        self._tasks.start(_run(progress, calls), name=progress.act)
+        self._tasks.start(_run_calls(progress, calls), name=progress.act)
 
     async def end(self) -> None:
         """Cancel all running orders, because the node stops."""
         await self._tasks.end()
 
 
-async def _run(progress: BulkProgress, calls: Sequence[BulkCall]) -> None:
+async def _run_calls(progress: BulkProgress, calls: Sequence[BulkCall]) -> None:
     try:
         for call in calls:
             try:
@@ -70,8 +70,8 @@ async def _run(progress: BulkProgress, calls: Sequence[BulkCall]) -> None:
                     return  # the other calls would be refused too
             else:
                 progress.done += data["total_affected_items"]
-                for each in data["failed_items"]:
-                    progress.note_failure(each["error"]["message"], each["id"])
+                for failed_item in data["failed_items"]:
+                    progress.note_failure(failed_item["error"]["message"], failed_item["id"])
             progress.asked += len(call.ids)
     finally:
         progress.is_over = True

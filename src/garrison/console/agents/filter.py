@@ -51,16 +51,18 @@ class AgentFilter:
     @property
     def line(self) -> str:
         """The complete query without the search text."""
-        return _joined([*(_clause(name, value) for name, value in self.fields.items() if value), self.rest])
+        return _join_conditions(
+            [*(_format_condition(name, value) for name, value in self.fields.items() if value), self.rest]
+        )
 
     @property
     def asked(self) -> dict[str, str]:
         """Parameters of the API call."""
-        return {"q": _joined([self.line, OWN]), "search": self.search}
+        return {"q": _join_conditions([self.line, OWN]), "search": self.search}
 
-    def line_after(self, identity: str) -> str:
+    def query_after_id(self, identity: str) -> str:
         """Return the query for the agents after an id."""
-        return _joined([self.line, f"id>{identity}"])
+        return _join_conditions([self.line, f"id>{identity}"])
 
     @property
     def address(self) -> str:
@@ -69,12 +71,12 @@ class AgentFilter:
         return urlencode({name: value for name, value in named.items() if value})
 
 
-def filter_of(query: FormFields) -> AgentFilter:
+def parse_agent_filter(query: FormFields) -> AgentFilter:
     """Return the filter in a page's address."""
-    given = [_clause(name, query[name]) for name in NAMES if query[name]]
+    given = [_format_condition(name, query[name]) for name in NAMES if query[name]]
     fields, rest = dict.fromkeys(NAMES, ""), []
-    for part in _parts(_joined([*given, query["q"]])):
-        name, value = _field_of(part)
+    for part in _split_conditions(_join_conditions([*given, query["q"]])):
+        name, value = _parse_condition(part)
         if name and not fields[name]:
             fields[name] = value
         elif part not in rest:
@@ -82,7 +84,7 @@ def filter_of(query: FormFields) -> AgentFilter:
     return AgentFilter(fields, ";".join(rest), query["search"])
 
 
-def _clause(name: str, value: str) -> str:
+def _format_condition(name: str, value: str) -> str:
     """Return the condition of a field. Its value may begin with an operator, such as `<4.14.0`."""
     if name == "seen":
         return f"{NAMES[name]}>{value}"
@@ -90,42 +92,42 @@ def _clause(name: str, value: str) -> str:
     return f"{NAMES[name]}{value}" if has_operator else f"{NAMES[name]}={value}"
 
 
-def _field_of(part: str) -> tuple[str, str]:
+def _parse_condition(part: str) -> tuple[str, str]:
     """Return the field and the value for a condition, or empty texts if no field fits."""
-    found = _CLAUSE.fullmatch(part)
-    name = _OF_API.get(found.group(1), "") if found else ""
-    if not found or not name or found.group(2) not in _OPERATORS.get(name, ("=",)):
+    match = _CLAUSE.fullmatch(part)
+    name = _OF_API.get(match.group(1), "") if match else ""
+    if not match or not name or match.group(2) not in _OPERATORS.get(name, ("=",)):
         return "", ""
-    operator, value = found.group(2), found.group(3)
+    operator, value = match.group(2), match.group(3)
     if name in _CHOICES:
         return (name, value) if value in _CHOICES[name] else ("", "")
     return name, value if operator == "=" else operator + value
 
 
-def _joined(parts: Sequence[str]) -> str:
+def _join_conditions(parts: Sequence[str]) -> str:
     """Join conditions that must all be true. Alternatives get parentheses."""
-    found = [part for part in parts if part]
-    if len(found) < 2:
-        return "".join(found)
-    return ";".join(f"({part})" if _is_choice(part) else part for part in found)
+    conditions = [part for part in parts if part]
+    if len(conditions) < 2:
+        return "".join(conditions)
+    return ";".join(f"({part})" if _has_alternatives(part) else part for part in conditions)
 
 
-def _is_choice(text: str) -> bool:
-    return any(sign == "," for _, sign in _separators(text))
+def _has_alternatives(text: str) -> bool:
+    return any(sign == "," for _, sign in _find_separators(text))
 
 
-def _parts(text: str) -> list[str]:
+def _split_conditions(text: str) -> list[str]:
     """Split a query into conditions that must all be true. Alternatives stay together."""
-    if _is_choice(text):
+    if _has_alternatives(text):
         return [text]
-    begin, found = 0, []
-    for place, _ in _separators(text):
-        found.append(text[begin:place])
+    begin, conditions = 0, []
+    for place, _ in _find_separators(text):
+        conditions.append(text[begin:place])
         begin = place + 1
-    return [part for part in [*found, text[begin:]] if part]
+    return [part for part in [*conditions, text[begin:]] if part]
 
 
-def _separators(text: str) -> Iterator[tuple[int, str]]:
+def _find_separators(text: str) -> Iterator[tuple[int, str]]:
     """Yield the separators outside parentheses and brackets, with their positions."""
     depth = 0
     for place, sign in enumerate(text):

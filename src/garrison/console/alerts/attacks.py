@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from garrison.console.alerts.rows import AlertRow, equality
+from garrison.console.alerts.rows import AlertRow, build_equality_query
 
 HIGH, MEDIUM = 12, 7
 """Lowest levels of the bands. Successful attacks are high, and attempts are medium."""
@@ -46,6 +46,6 @@ def ranked_rules(counted: Mapping[str, Any]) -> list[FiredRule]:
     return sorted(rules, reverse=True)
 
 
-def query_for(rules: Iterable[FiredRule]) -> str:
+def build_rules_query(rules: Iterable[FiredRule]) -> str:
     """Return the query for the alerts of these rules."""
-    return ",".join(f"{equality('rule.id', rule.id)};rule.level={rule.level}" for rule in rules)
+    return ",".join(f"{build_equality_query('rule.id', rule.id)};rule.level={rule.level}" for rule in rules)

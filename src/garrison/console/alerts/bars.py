@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from garrison.console.alerts.charts import HEIGHT, WIDTH, nice_top
+from garrison.console.alerts.charts import HEIGHT, WIDTH, round_up_axis_max
 
 BANDS = ("low", "medium", "high")
 """From the bottom to the top."""
@@ -41,12 +41,12 @@ class HistogramBar:
     @property
     def since(self) -> str:
         """Begin of the period, in the form of a search."""
-        return iso(self.begin)
+        return format_iso_time(self.begin)
 
     @property
     def until(self) -> str:
         """End of the period, in the form of a search."""
-        return iso(self.end)
+        return format_iso_time(self.end)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,11 +68,11 @@ class HistogramBars:
         return sum(self.totals.values())
 
 
-def bars_of(found: Mapping[str, Any]) -> HistogramBars:
+def build_histogram_bars(found: Mapping[str, Any]) -> HistogramBars:
     """Return the bars for the answer of `/x/v1/alerts/histogram`."""
     begin, step_s, count = float(found["from"]), float(found["step_s"]), len(found["low"])
     every = [{band: int(found[band][place]) for band in BANDS} for place in range(count)]
-    top = nice_top(max((sum(counts.values()) for counts in every), default=0))
+    top = round_up_axis_max(max((sum(counts.values()) for counts in every), default=0))
     width = WIDTH / max(1, count)
     searched_from = float(found["searched_from"])
     return HistogramBars(
@@ -80,7 +80,7 @@ def bars_of(found: Mapping[str, Any]) -> HistogramBars:
             HistogramBar(
                 x=place * width,
                 width=width * 0.86,
-                pieces=_pieces(counts, top),
+                pieces=_stack_bar_parts(counts, top),
                 begin=begin + place * step_s,
                 end=begin + (place + 1) * step_s,
                 counts=counts,
@@ -94,16 +94,16 @@ def bars_of(found: Mapping[str, Any]) -> HistogramBars:
     )
 
 
-def _pieces(counts: Mapping[str, int], top: float) -> tuple[BarPart, ...]:
-    found, floor = [], HEIGHT
+def _stack_bar_parts(counts: Mapping[str, int], top: float) -> tuple[BarPart, ...]:
+    parts, floor = [], HEIGHT
     for band in BANDS:
         if counts[band]:
             height = HEIGHT * counts[band] / top
             floor -= height
-            found.append(BarPart(band=band, y=floor, height=height))
-    return tuple(found)
+            parts.append(BarPart(band=band, y=floor, height=height))
+    return tuple(parts)
 
 
-def iso(at: float) -> str:
+def format_iso_time(at: float) -> str:
     """`2026-12-17T08:15:09Z`."""
     return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

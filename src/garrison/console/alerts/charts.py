@@ -49,7 +49,7 @@ class Chart:
     is_empty: bool
 
 
-def stacked(series: Mapping[str, Series]) -> Chart:
+def build_stacked_chart(series: Mapping[str, Series]) -> Chart:
     """Return stacked areas, the first at the bottom. If one part is unknown, there is a gap."""
     count = max((len(values) for values in series.values()), default=0)
     floor = [0.0] * count
@@ -68,10 +68,15 @@ def stacked(series: Mapping[str, Series]) -> Chart:
             upper.append(floor[place] + (value or 0.0) if is_known else None)
             floor[place] += (value or 0.0) if is_known else 0.0
         tops.append((name, values, before, upper))
-    top = nice_top(max(floor, default=0.0))
+    top = round_up_axis_max(max(floor, default=0.0))
     return Chart(
         layers=tuple(
-            ChartSeries(name=name, area=_area(before, upper, top), line=_line(upper, top), values=values)
+            ChartSeries(
+                name=name,
+                area=_format_area_path(before, upper, top),
+                line=_format_line_path(upper, top),
+                values=values,
+            )
             for name, values, before, upper in tops
         ),
         top=top,
@@ -79,16 +84,16 @@ def stacked(series: Mapping[str, Series]) -> Chart:
     )
 
 
-def lines(series: Mapping[str, Series]) -> Chart:
+def build_line_chart(series: Mapping[str, Series]) -> Chart:
     """Return separate lines for comparison."""
     known = [value for values in series.values() for value in values if value is not None]
-    top = nice_top(max(known, default=0.0))
+    top = round_up_axis_max(max(known, default=0.0))
     return Chart(
         layers=tuple(
             ChartSeries(
                 name=name,
-                area=_area([0.0] * len(values), values, top),
-                line=_line(values, top),
+                area=_format_area_path([0.0] * len(values), values, top),
+                line=_format_line_path(values, top),
                 values=values,
             )
             for name, values in series.items()
@@ -98,7 +103,7 @@ def lines(series: Mapping[str, Series]) -> Chart:
     )
 
 
-def nice_top(value: float) -> float:
+def round_up_axis_max(value: float) -> float:
     """Return the smallest of 1, 2 or 5 times a power of ten that is not below `value`, and at least 1."""
     if value <= 1:
         return 1.0
@@ -108,7 +113,7 @@ def nice_top(value: float) -> float:
     return next(step * factor for factor in (1, 2, 5, 10) if step * factor >= value)
 
 
-def short(value: float | None) -> str:
+def format_axis_value(value: float | None) -> str:
     """Return `1.2k` for the edge of a chart, or a dash for an unknown value."""
     if value is None:
         return "–"
@@ -118,37 +123,39 @@ def short(value: float | None) -> str:
     return f"{value:.3g}"
 
 
-def _runs(values: Series) -> list[list[int]]:
+def _split_at_gaps(values: Series) -> list[list[int]]:
     """Return the positions of known values, separated at unknown ones."""
-    found: list[list[int]] = [[]]
+    runs: list[list[int]] = [[]]
     for place, value in enumerate(values):
         if value is not None:
-            found[-1].append(place)
-        elif found[-1]:
-            found.append([])
-    return [run for run in found if run]
+            runs[-1].append(place)
+        elif runs[-1]:
+            runs.append([])
+    return [run for run in runs if run]
 
 
-def _x(place: int, count: int) -> float:
+def _scale_x(place: int, count: int) -> float:
     return WIDTH * place / max(1, count - 1)
 
 
-def _y(value: float, top: float) -> float:
+def _scale_y(value: float, top: float) -> float:
     return HEIGHT - HEIGHT * min(1.0, value / top)
 
 
-def _line(values: Series, top: float) -> str:
-    found = []
-    for run in _runs(values):
-        points = [f"{_x(place, len(values)):.1f},{_y(values[place] or 0.0, top):.1f}" for place in run]
-        found.append("M" + "L".join(points if len(points) > 1 else points * 2))
-    return "".join(found)
+def _format_line_path(values: Series, top: float) -> str:
+    subpaths = []
+    for run in _split_at_gaps(values):
+        points = [
+            f"{_scale_x(place, len(values)):.1f},{_scale_y(values[place] or 0.0, top):.1f}" for place in run
+        ]
+        subpaths.append("M" + "L".join(points if len(points) > 1 else points * 2))
+    return "".join(subpaths)
 
 
-def _area(lower: Sequence[float], upper: Series, top: float) -> str:
-    found, count = [], len(upper)
-    for run in _runs(upper):
-        there = [f"{_x(place, count):.1f},{_y(upper[place] or 0.0, top):.1f}" for place in run]
-        back = [f"{_x(place, count):.1f},{_y(lower[place], top):.1f}" for place in reversed(run)]
-        found.append("M" + "L".join([*there, *back]) + "Z")
-    return "".join(found)
+def _format_area_path(lower: Sequence[float], upper: Series, top: float) -> str:
+    subpaths, count = [], len(upper)
+    for run in _split_at_gaps(upper):
+        there = [f"{_scale_x(place, count):.1f},{_scale_y(upper[place] or 0.0, top):.1f}" for place in run]
+        back = [f"{_scale_x(place, count):.1f},{_scale_y(lower[place], top):.1f}" for place in reversed(run)]
+        subpaths.append("M" + "L".join([*there, *back]) + "Z")
+    return "".join(subpaths)

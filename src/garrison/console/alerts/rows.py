@@ -65,42 +65,42 @@ MODEL = AlertRow(rule="{rule}", agent="{agent}", node="{node}")
 """The row that the script copies for each live alert. It replaces the words in braces."""
 
 
-def band_of(level: int) -> str:
+def severity_band(level: int) -> str:
     """Return `low` up to level 6, `medium` up to 11, then `high`."""
     return "high" if level > 11 else "medium" if level > 6 else "low"
 
 
-def row_of(alert: Mapping[str, Any], *, is_event: bool = False) -> AlertRow:
+def to_alert_row(alert: Mapping[str, Any], *, is_event: bool = False) -> AlertRow:
     """Return the row of an alert, or of an event with its log as the title."""
     title = (
-        cut(_text(alert.get("full_log")), MAX_FACT)
+        truncate_text(_format_value(alert.get("full_log")), MAX_FACT)
         if is_event
-        else _text(member(alert, "rule", "description"))
+        else _format_value(get_nested(alert, "rule", "description"))
     )
-    level = member(alert, "rule", "level")
+    level = get_nested(alert, "rule", "level")
     is_level = isinstance(level, int)
     return AlertRow(
-        at=_text(alert.get("timestamp")),
+        at=_format_value(alert.get("timestamp")),
         level=str(level) if is_level else "",
-        band=band_of(level) if is_level else "",
-        rule=_text(member(alert, "rule", "id")),
-        description=title or _text(alert.get("id")),
+        band=severity_band(level) if is_level else "",
+        rule=_format_value(get_nested(alert, "rule", "id")),
+        description=title or _format_value(alert.get("id")),
         count="" if is_event else _series_count(alert),
-        agent=_text(member(alert, "agent", "id")),
-        agent_name=_text(member(alert, "agent", "name")),
-        node=_text(alert.get("node")),
-        decoder=_text(member(alert, "decoder", "name")),
-        groups=_text(member(alert, "rule", "groups")),
-        location=_text(alert.get("location")),
-        mitre=_mitre(member(alert, "rule", "mitre")),
-        log=cut(_text(alert.get("full_log"))),
-        json=cut(json.dumps(alert, ensure_ascii=False, indent=2)),
-        facts=tuple(_facts(alert.get("data"))),
+        agent=_format_value(get_nested(alert, "agent", "id")),
+        agent_name=_format_value(get_nested(alert, "agent", "name")),
+        node=_format_value(alert.get("node")),
+        decoder=_format_value(get_nested(alert, "decoder", "name")),
+        groups=_format_value(get_nested(alert, "rule", "groups")),
+        location=_format_value(alert.get("location")),
+        mitre=_format_mitre(get_nested(alert, "rule", "mitre")),
+        log=truncate_text(_format_value(alert.get("full_log"))),
+        json=truncate_text(json.dumps(alert, ensure_ascii=False, indent=2)),
+        facts=tuple(_extract_fields(alert.get("data"))),
     )
 
 
 def _series_count(alert: Mapping[str, Any]) -> str:
-    count = _text(member(alert, "data", "throttle", "count"))
+    count = _format_value(get_nested(alert, "data", "throttle", "count"))
     return count if re.fullmatch(r"[0-9]{1,12}", count) else ""
 
 
@@ -108,38 +108,44 @@ def with_translations(events: bytes, phrases: Phrasebook) -> bytes:
     """Return whole events of the live stream. Each alert with a known description gets the member `translation`."""
 
     def extended(line: re.Match[bytes]) -> bytes:
-        rule = member(json.loads(line[1]), "rule")
-        found = phrases.translate(f"rule {member(rule, 'id')}", _text(member(rule, "description")))
-        return b'%s,"translation":%s}' % (line[0][:-1], json.dumps(found).encode()) if found else line[0]
+        rule = get_nested(json.loads(line[1]), "rule")
+        translation = phrases.translate(
+            f"rule {get_nested(rule, 'id')}", _format_value(get_nested(rule, "description"))
+        )
+        return (
+            b'%s,"translation":%s}' % (line[0][:-1], json.dumps(translation).encode())
+            if translation
+            else line[0]
+        )
 
     return re.sub(rb"(?m)^data: (\{.*\})$", extended, events)
 
 
-def groups_of(counted: Mapping[str, Any], condition: str) -> Iterator[dict[str, Any]]:
+def build_group_rows(counted: Mapping[str, Any], condition: str) -> Iterator[dict[str, Any]]:
     """Yield the groups of a count, each with its `cells` and the `condition` of its records, if a query can say it."""
     for group in counted["groups"]:
         cells = list(zip(counted["by"], group["values"], strict=False))
         can_ask = all(len(value) < MAX_COUNTED for _, value in cells)
         parts = [f"({condition})"] * bool(condition) + [
-            equality(field, value) if value else f"{field}=null" for field, value in cells
+            build_equality_query(field, value) if value else f"{field}=null" for field, value in cells
         ]
         yield {**group, "cells": cells, "condition": ";".join(parts) if can_ask else ""}
 
 
-def equality(field: str, value: str) -> str:
+def build_equality_query(field: str, value: str) -> str:
     """Return the query for exactly this value."""
     is_plain = _PLAIN_VALUE.fullmatch(value) and value != "null"
     return f"{field}={value}" if is_plain else "{}='{}'".format(field, value.replace("'", "''"))
 
 
-def member(alert: Any, *names: str) -> Any:
+def get_nested(alert: Any, *names: str) -> Any:
     """Return a nested member, or None."""
     for name in names:
         alert = alert.get(name) if isinstance(alert, dict) else None
     return alert
 
 
-def cut(text: str, limit: int = MAX_SHOWN) -> str:
+def truncate_text(text: str, limit: int = MAX_SHOWN) -> str:
     """Return the text, shortened if it is too long for a page."""
     return text if len(text) <= limit else f"{text[:limit]} …"
 
@@ -152,46 +158,52 @@ def without_rule(condition: str, rule: str, is_events: bool = False) -> str:
     return f"({condition});{hidden}" if re.search(r"(?i),|\bor\b", condition) else f"{condition};{hidden}"
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if value is None:
         return ""
     if isinstance(value, list):
-        return ", ".join(_text(each) for each in value[:MAX_FACTS])
+        return ", ".join(_format_value(element) for element in value[:MAX_FACTS])
     if isinstance(value, str):
         return value
     return json.dumps(value, ensure_ascii=False)
 
 
-def _mitre(found: Any) -> str:
+def _format_mitre(found: Any) -> str:
     """Return `T1110 Brute Force, T1078 Valid Accounts`."""
-    ids, names = member(found, "id"), member(found, "technique")
+    ids, names = get_nested(found, "id"), get_nested(found, "technique")
     ids = ids if isinstance(ids, list) else []
     names = names if isinstance(names, list) else []
     return ", ".join(
-        " ".join((_text(each), _text(names[place]) if place < len(names) else "")).strip()
-        for place, each in enumerate(ids)
+        " ".join(
+            (_format_value(technique_id), _format_value(names[place]) if place < len(names) else "")
+        ).strip()
+        for place, technique_id in enumerate(ids)
     )
 
 
-def _facts(data: Any) -> Iterator[AlertField]:
-    for name, value, is_single in islice(_leaves(data, "", 0), MAX_FACTS):
+def _extract_fields(data: Any) -> Iterator[AlertField]:
+    for name, value, is_single in islice(_flatten_fields(data, "", 0), MAX_FACTS):
         can_ask = _PLAIN_NAME.fullmatch(name) and len(value) <= MAX_ASKED and "\0" not in value and is_single
         yield AlertField(
             name=name,
-            value=cut(value, MAX_FACT),
-            condition=equality(f"data.{name}", value) if can_ask else "",
+            value=truncate_text(value, MAX_FACT),
+            condition=build_equality_query(f"data.{name}", value) if can_ask else "",
         )
 
 
-def _leaves(value: Any, name: str, depth: int) -> Iterator[tuple[str, str, bool]]:
+def _flatten_fields(value: Any, name: str, depth: int) -> Iterator[tuple[str, str, bool]]:
     if isinstance(value, dict) and depth < _MAX_DEPTH:
-        for inner, each in value.items():
-            yield from _leaves(each, f"{name}.{inner}" if name else inner, depth + 1)
+        for inner, child in value.items():
+            yield from _flatten_fields(child, f"{name}.{inner}" if name else inner, depth + 1)
     elif name and value not in (None, ""):
         is_single = not isinstance(value, dict) and (not isinstance(value, list) or len(value) == 1)
-        yield name, _text(value), is_single
+        yield name, _format_value(value), is_single
 
 
-def faults_of(data: Mapping[str, Any]) -> list[tuple[str, str]]:
+def list_node_errors(data: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Return the nodes with missing alerts, each with the reason."""
-    return [(node, told["fault"]) for node, told in data.get("nodes", {}).items() if told["fault"]]
+    return [
+        (node, node_status["fault"])
+        for node, node_status in data.get("nodes", {}).items()
+        if node_status["fault"]
+    ]

@@ -9,15 +9,15 @@ from typing import Any
 from garrison.console.agents import bulk_order as agent_order
 from garrison.console.agents.bulk_order import BulkOrder
 from garrison.console.agents.bulk_runner import BulkCall, BulkProgress
-from garrison.console.agents.filter import AgentFilter, filter_of
+from garrison.console.agents.filter import AgentFilter, parse_agent_filter
 from garrison.console.agents.item import complete_agent
-from garrison.console.choices import names
+from garrison.console.choices import fetch_names
 from garrison.console.languages import CHINESE
 from garrison.console.page import File, Outcome, Page, PageRoute, Redirect, page_route
-from garrison.console.pages.lost_agents import lost_of
+from garrison.console.pages.lost_agents import fetch_loss_times
 from garrison.console.session import TranslatedText, error_message, message
 from garrison.console.tables import MARK, as_csv
-from garrison.console.visit import FormFields, Visit, path_part, query_text, values_of
+from garrison.console.visit import FormFields, Visit, decode_json_response, encode_query, quote_path_segment
 
 ROWS, MAX_ROWS = 50, 500
 """Rows of a page: by default, and at most."""
@@ -33,17 +33,17 @@ COLUMNS = (
 def routes() -> list[PageRoute]:
     """Return the routes of `/agents`, except those of one agent."""
     return [
-        page_route("GET /agents", agents),
-        page_route("GET /agents.csv", as_file),
-        page_route("GET /agents/selected", selected),
-        page_route("POST /agents/selected", give),
-        page_route("GET /agents/progress", progress),
+        page_route("GET /agents", list_agents),
+        page_route("GET /agents.csv", export_csv),
+        page_route("GET /agents/selected", preview_bulk_action),
+        page_route("POST /agents/selected", run_bulk_action),
+        page_route("GET /agents/progress", show_progress),
     ]
 
 
-async def agents(visit: Visit) -> Page:
+async def list_agents(visit: Visit) -> Page:
     """Show the list. If the API refuses the filter, the page shows the reason and keeps the fields."""
-    wanted = filter_of(visit.query)
+    wanted = parse_agent_filter(visit.query)
     offset = visit.query.whole("offset", 0, 10**8)
     limit = visit.query.whole("limit", ROWS, MAX_ROWS) or ROWS
     asked: dict[str, Any] = {
@@ -52,19 +52,19 @@ async def agents(visit: Visit) -> Page:
         "offset": offset,
         "limit": limit,
     }
-    found = await visit.try_get("/agents", **asked)
-    rows = [complete_agent(each) for each in found.value["affected_items"]] if found.value else []
+    response = await visit.try_get("/agents", **asked)
+    rows = [complete_agent(agent) for agent in response.value["affected_items"]] if response.value else []
     return Page(
         "agents/list.html",
         {
-            "found": found,
+            "found": response,
             "agents": rows,
-            "lost": await lost_of(visit, rows),
-            "call": f"GET /agents?{query_text(asked)}",
+            "lost": await fetch_loss_times(visit, rows),
+            "call": f"GET /agents?{encode_query(asked)}",
             "wanted": wanted,
             "known": {
-                "nodes": await names(visit, "/cluster/nodes"),
-                "groups": await names(visit, "/groups"),
+                "nodes": await fetch_names(visit, "/cluster/nodes"),
+                "groups": await fetch_names(visit, "/groups"),
             },
             "query": visit.query,
             "offset": offset,
@@ -76,37 +76,39 @@ async def agents(visit: Visit) -> Page:
 # -- a file -------------------------------------------------------------------------------------------------------------
 
 
-async def as_file(visit: Visit) -> File:
+async def export_csv(visit: Visit) -> File:
     """Return the agents of the filter as a CSV stream, sorted by id."""
-    wanted = filter_of(visit.query)
-    first = await _some(visit, wanted, "000")
+    wanted = parse_agent_filter(visit.query)
+    first = await _fetch_agents_after(visit, wanted, "000")
     mark = MARK if visit.reader_locale.code == CHINESE else b""
-    return File(_lines(visit, wanted, first, mark), "text/csv; charset=utf-8", "agents.csv")
+    return File(_stream_csv_lines(visit, wanted, first, mark), "text/csv; charset=utf-8", "agents.csv")
 
 
-async def _lines(
+async def _stream_csv_lines(
     visit: Visit, wanted: AgentFilter, found: Sequence[dict[str, Any]], mark: bytes
 ) -> AsyncIterator[bytes]:
     yield mark + as_csv([COLUMNS])
     while found:
-        yield as_csv([[_cell(agent, name) for name in COLUMNS] for agent in found])
-        found = await _some(visit, wanted, found[-1]["id"]) if len(found) == ROWS_AT_ONCE else ()
+        yield as_csv([[_format_cell(agent, name) for name in COLUMNS] for agent in found])
+        found = (
+            await _fetch_agents_after(visit, wanted, found[-1]["id"]) if len(found) == ROWS_AT_ONCE else ()
+        )
 
 
-async def _some(visit: Visit, wanted: AgentFilter, after: str) -> Sequence[dict[str, Any]]:
+async def _fetch_agents_after(visit: Visit, wanted: AgentFilter, after: str) -> Sequence[dict[str, Any]]:
     """Return the next agents after an id. Deleted agents therefore cannot shift others out of the file."""
     asked: dict[str, Any] = {
-        "q": wanted.line_after(after),
+        "q": wanted.query_after_id(after),
         "search": wanted.search,
         "select": COLUMNS,
         "limit": ROWS_AT_ONCE,
     }
-    answer = await visit.send("GET", "/agents", query_text(asked))
-    found: Sequence[dict[str, Any]] = values_of(answer)["data"]["affected_items"]
-    return found
+    answer = await visit.send("GET", "/agents", encode_query(asked))
+    batch: Sequence[dict[str, Any]] = decode_json_response(answer)["data"]["affected_items"]
+    return batch
 
 
-def _cell(agent: dict[str, Any], name: str) -> object:
+def _format_cell(agent: dict[str, Any], name: str) -> object:
     first, _, second = name.partition(".")
     value = agent.get(first, "")
     if second:
@@ -117,34 +119,36 @@ def _cell(agent: dict[str, Any], name: str) -> object:
 # -- orders to many -----------------------------------------------------------------------------------------------------
 
 
-async def selected(visit: Visit) -> Outcome:
+async def preview_bulk_action(visit: Visit) -> Outcome:
     """Show the effect of an order before its confirmation."""
     act, group = visit.query["act"], visit.query["group"]
-    back = f"/agents?{filter_of(FormFields(visit.query['list'])).address}"
-    found, total = await _selection(visit)
-    if act not in agent_order.ACTS or not found:
+    back = f"/agents?{parse_agent_filter(FormFields(visit.query['list'])).address}"
+    selected_agents, total = await _fetch_selected_agents(visit)
+    if act not in agent_order.ACTS or not selected_agents:
         visit.notify(error_message("No agent is selected. Select agents first."))
         return Redirect(back)
     needs_group = act in ("assign", "unassign")
     return Page(
         "agents/selected.html",
         {
-            "plan": agent_order.plan(act, found, group=group, with_active=bool(visit.query["active"])),
-            "groups": await names(visit, "/groups") if needs_group else [],
+            "plan": agent_order.plan(
+                act, selected_agents, group=group, with_active=bool(visit.query["active"])
+            ),
+            "groups": await fetch_names(visit, "/groups") if needs_group else [],
             "is_ready": bool(group) or not needs_group,
-            "left_out": total - len(found),
+            "left_out": total - len(selected_agents),
             "back": back,
             "query": visit.query,
         },
     )
 
 
-async def _selection(visit: Visit) -> tuple[Sequence[dict[str, Any]], int]:
+async def _fetch_selected_agents(visit: Visit) -> tuple[Sequence[dict[str, Any]], int]:
     """Return the marked agents, or with `all` those of the filter, and their total number."""
     if visit.query["all"]:
-        asked: dict[str, Any] = filter_of(FormFields(visit.query["list"])).asked
+        asked: dict[str, Any] = parse_agent_filter(FormFields(visit.query["list"])).asked
     else:
-        marked = [each for each in visit.query.all("id") if each.isascii() and each.isdigit()]
+        marked = [agent_id for agent_id in visit.query.all("id") if agent_id.isascii() and agent_id.isdigit()]
         if not marked:
             return (), 0
         asked = {"agents_list": marked}
@@ -154,50 +158,57 @@ async def _selection(visit: Visit) -> tuple[Sequence[dict[str, Any]], int]:
     return data["affected_items"], data["total_affected_items"]
 
 
-async def give(visit: Visit) -> Redirect:
+async def run_bulk_action(visit: Visit) -> Redirect:
     """Carry out the order and return to the list or to the agent's page."""
-    order = agent_order.sent_order(visit.form)
-    back = f"/agents?{filter_of(FormFields(visit.form['list'])).address}"
+    order = agent_order.parse_bulk_form(visit.form)
+    back = f"/agents?{parse_agent_filter(FormFields(visit.form['list'])).address}"
     if order is None:
         visit.notify(error_message("No agent is selected. Select agents first."))
         return Redirect(back)
     if len(order.ids) > agent_order.MAX_IN_A_CALL:
-        return _give_many(visit, order, back)
-    data = await _call(visit, order)
+        return _start_bulk_job(visit, order, back)
+    data = await _send_bulk_request(visit, order)
     done, failed = data["total_affected_items"], data["failed_items"]
-    visit.notify(_done(order, visit.reader_locale.number(done)))
-    for each in failed[:3]:
-        ids = ", ".join(each["id"][:10]) + ("…" if len(each["id"]) > 10 else "")
+    visit.notify(_make_success_message(order, visit.reader_locale.number(done)))
+    for failure in failed[:3]:
+        ids = ", ".join(failure["id"][:10]) + ("…" if len(failure["id"]) > 10 else "")
         visit.notify(
-            error_message("Not done for %(ids)s: %(reason)s", ids=ids, reason=each["error"]["message"])
+            error_message("Not done for %(ids)s: %(reason)s", ids=ids, reason=failure["error"]["message"])
         )
     one = visit.form["at"]
-    return Redirect(f"/agents/{path_part(one)}" if one and order.act != "delete" else back)
+    return Redirect(f"/agents/{quote_path_segment(one)}" if one and order.act != "delete" else back)
 
 
-async def _call(visit: Visit, order: BulkOrder) -> Any:
+async def _send_bulk_request(visit: Visit, order: BulkOrder) -> Any:
     return (await visit.do(order.method, order.path, **order.query(), wait_for_complete=True))["data"]
 
 
-def _give_many(visit: Visit, order: BulkOrder, back: str) -> Redirect:
+def _start_bulk_job(visit: Visit, order: BulkOrder, back: str) -> Redirect:
     """Start an order of several calls and show its progress. Each session runs one such order at a time."""
     former = visit.session.progress
     if former is not None and not former.is_over:
         visit.notify(error_message("Your last order is still running. Wait until it is finished."))
         return Redirect("/agents/progress")
-    found = BulkProgress(act=order.act, group=order.group, total=len(order.ids), back=back)
-    visit.session.progress = found
-    visit.orders.start(found, [BulkCall(part.ids, partial(_call, visit, part)) for part in order.parts()])
+    bulk_progress = BulkProgress(act=order.act, group=order.group, total=len(order.ids), back=back)
+    visit.session.progress = bulk_progress
+    visit.orders.start(
+        bulk_progress,
+        [BulkCall(part.ids, partial(_send_bulk_request, visit, part)) for part in order.parts()],
+    )
     return Redirect("/agents/progress")
 
 
-async def progress(visit: Visit) -> Outcome:
+async def show_progress(visit: Visit) -> Outcome:
     """Show the progress of the session's last long order."""
-    found = visit.session.progress
-    return Redirect("/agents") if found is None else Page("agents/progress.html", {"progress": found})
+    bulk_progress = visit.session.progress
+    return (
+        Redirect("/agents")
+        if bulk_progress is None
+        else Page("agents/progress.html", {"progress": bulk_progress})
+    )
 
 
-def _done(order: BulkOrder, count: str) -> TranslatedText:
+def _make_success_message(order: BulkOrder, count: str) -> TranslatedText:
     match order.act:
         case "restart":
             return message("Agents that restart now: %(count)s", count=count)

@@ -7,21 +7,21 @@ from datetime import datetime, timedelta, tzinfo
 from functools import partial
 from typing import Any
 
-from garrison.console.alerts.bars import bars_of
+from garrison.console.alerts.bars import build_histogram_bars
 from garrison.console.alerts.rows import (
     MODEL,
-    band_of,
-    faults_of,
-    groups_of,
-    row_of,
+    build_group_rows,
+    list_node_errors,
+    severity_band,
+    to_alert_row,
     with_translations,
     without_rule,
 )
-from garrison.console.languages import ENGLISH, utc_text
+from garrison.console.languages import ENGLISH, to_utc_text
 from garrison.console.page import File, Outcome, Page, PageRoute, Redirect, page_route
 from garrison.console.ports import Query
-from garrison.console.translations import phrasebook
-from garrison.console.visit import FormFields, PageData, Visit, query_text
+from garrison.console.translations import load_phrasebook
+from garrison.console.visit import FormFields, PageData, Visit, encode_query
 
 SPANS = {"15m": 60, "1h": 60, "6h": 72, "24h": 96, "7d": 84, "30d": 60, "90d": 90, "365d": 73}
 """Number of bars for each period of a search."""
@@ -45,48 +45,52 @@ LEVELS = (3, 5, 7, 10, 12)
 def routes() -> list[PageRoute]:
     """Return the routes of `/alerts`."""
     return [
-        page_route("GET /alerts", alerts),
-        page_route("GET /alerts/chart", chart),
-        page_route("GET /alerts/export", export),
-        page_route("GET /alerts/stream", stream),
+        page_route("GET /alerts", list_alerts),
+        page_route("GET /alerts/chart", show_chart),
+        page_route("GET /alerts/export", export_alerts),
+        page_route("GET /alerts/stream", stream_alerts),
     ]
 
 
-async def alerts(visit: Visit) -> Outcome:
+async def list_alerts(visit: Visit) -> Outcome:
     """Show the newest matching alerts, and their number over time."""
     query = visit.query
     if query["from"] or query["to"]:
         return Redirect(
-            f"/alerts?{query.with_changes(**_moments(query, visit.reader_locale.zone), offset=None)}"
+            f"/alerts?{query.with_changes(**_convert_times_to_utc(query, visit.reader_locale.zone), offset=None)}"
         )
     if query["since"] == "yesterday":
-        return Redirect(f"/alerts?{query.with_changes(**_yesterday(visit.at, visit.reader_locale.zone))}")
-    is_live, kind = query["live"] == "yes", kind_of(query)
+        return Redirect(
+            f"/alerts?{query.with_changes(**_yesterday_period(visit.at, visit.reader_locale.zone))}"
+        )
+    is_live, kind = query["live"] == "yes", parse_record_kind(query)
     offset = 0 if is_live else query.whole("offset", 0, DEEPEST - ROWS)
-    wanted = wanted_of(query, is_live=is_live)
+    wanted = parse_filters_with_period(query, is_live=is_live)
     page = {**wanted, "limit": ROWS, "offset": offset or None}
-    found, counted = await visit.try_get_all((f"/x/v1/{kind}", page), _counting(kind, wanted))
+    search_response, counted = await visit.try_get_all(
+        (f"/x/v1/{kind}", page), _build_histogram_request(kind, wanted)
+    )
     is_grouped = query["by"] and not is_live
     grouped = (
         await visit.try_get(f"/x/v1/{kind}/count", **wanted, by=query["by"], limit=GROUPS)
         if is_grouped
         else None
     )
-    data = found.value or {"affected_items": [], "total_affected_items": 0}
+    data = search_response.value or {"affected_items": [], "total_affected_items": 0}
     return Page(
         "alerts/list.html",
         {
-            **_chart(visit, wanted, counted),
-            "found": found,
+            **_build_chart_values(visit, wanted, counted),
+            "found": search_response,
             "grouped": grouped,
-            "groups": list(groups_of(grouped.value, query["q"])) if grouped and grouped.value else [],
+            "groups": list(build_group_rows(grouped.value, query["q"])) if grouped and grouped.value else [],
             "brute_force": BRUTE_FORCE,
-            "rows": [row_of(each, is_event=kind == "events") for each in data["affected_items"]],
+            "rows": [to_alert_row(alert, is_event=kind == "events") for alert in data["affected_items"]],
             "total": data["total_affected_items"],
             "offset": offset,
             "limit": ROWS,
             "deepest": DEEPEST,
-            "faults": faults_of(data),
+            "faults": list_node_errors(data),
             "hints": data.get("hints", ()),
             "is_live": is_live,
             "encoding": visit.encoding,
@@ -94,108 +98,111 @@ async def alerts(visit: Visit) -> Outcome:
             "without_rule": without_rule,
             "spans": SPANS,
             "levels": LEVELS,
-            "nodes": await _nodes(visit),
+            "nodes": await _fetch_node_names(visit),
         },
     )
 
 
-async def chart(visit: Visit) -> Page:
+async def show_chart(visit: Visit) -> Page:
     """Return the charts above the list, which the live view updates."""
-    wanted = wanted_of(visit.query, is_live=visit.query["live"] == "yes")
-    path, asked = _counting(kind_of(visit.query), wanted)
-    return Page("alerts/chart.html", _chart(visit, wanted, await visit.try_get(path, **asked)))
+    wanted = parse_filters_with_period(visit.query, is_live=visit.query["live"] == "yes")
+    path, asked = _build_histogram_request(parse_record_kind(visit.query), wanted)
+    return Page("alerts/chart.html", _build_chart_values(visit, wanted, await visit.try_get(path, **asked)))
 
 
-async def export(visit: Visit) -> File:
+async def export_alerts(visit: Visit) -> File:
     """Forward the API's file of all matches."""
-    query, kind = visit.query, kind_of(visit.query)
+    query, kind = visit.query, parse_record_kind(visit.query)
     asked = {
-        **wanted_of(query, is_live=False),
+        **parse_filters_with_period(query, is_live=False),
         "format": query["format"] or "csv",
         "partial": query["partial"] or None,
     }
-    answer = await visit.send("GET", f"/x/v1/{kind}/export", query_text(asked))
+    answer = await visit.send("GET", f"/x/v1/{kind}/export", encode_query(asked))
     name = f"{kind}-{visit.at:%Y%m%d-%H%M%S}{'-partial' if query['partial'] else ''}.{asked['format']}"
     return File(answer.stream or answer.content, answer.content_type, name)
 
 
-async def stream(visit: Visit) -> File:
+async def stream_alerts(visit: Visit) -> File:
     """Forward the API's stream of alerts."""
-    answer = await visit.send("GET", "/x/v1/alerts/stream", query_text(filters_of(visit.query)))
+    answer = await visit.send("GET", "/x/v1/alerts/stream", encode_query(parse_filters(visit.query)))
     assert answer.stream is not None
-    return File(_hasty(answer.stream, visit.reader_locale.code), answer.content_type)
+    return File(_stream_with_fast_reconnect(answer.stream, visit.reader_locale.code), answer.content_type)
 
 
-async def _hasty(events: AsyncIterator[bytes], language: str) -> AsyncIterator[bytes]:
+async def _stream_with_fast_reconnect(events: AsyncIterator[bytes], language: str) -> AsyncIterator[bytes]:
     """Yield the events. The stream ends with each token, so the first line tells the browser to reconnect at once."""
     yield RETRY
     async for part in events:
-        yield part if language == ENGLISH else with_translations(part, phrasebook(language))
+        yield part if language == ENGLISH else with_translations(part, load_phrasebook(language))
 
 
-def kind_of(query: FormFields) -> str:
+def parse_record_kind(query: FormFields) -> str:
     """Return `alerts` or `events`. The live view has only alerts."""
     return "events" if query["kind"] == "events" and query["live"] != "yes" else "alerts"
 
 
-def filters_of(query: FormFields) -> dict[str, str | None]:
+def parse_filters(query: FormFields) -> dict[str, str | None]:
     """Return the filters of a search without its period."""
     return {name: query[name] or None for name in FILTERS}
 
 
-def wanted_of(query: FormFields, *, is_live: bool) -> dict[str, str | None]:
+def parse_filters_with_period(query: FormFields, *, is_live: bool) -> dict[str, str | None]:
     """Return all filters of a search."""
     since = LIVE_SPAN if is_live else query["since"] or USUAL
-    return {**filters_of(query), "since": since, "until": None if is_live else query["until"] or None}
+    return {**parse_filters(query), "since": since, "until": None if is_live else query["until"] or None}
 
 
-def _counting(kind: str, wanted: Mapping[str, str | None]) -> tuple[str, Query]:
+def _build_histogram_request(kind: str, wanted: Mapping[str, str | None]) -> tuple[str, Query]:
     """Return path and query of the call that counts alerts over time."""
     return f"/x/v1/{kind}/histogram", {**wanted, "buckets": SPANS.get(str(wanted["since"]), SPANS["1h"])}
 
 
-def _chart(visit: Visit, wanted: Mapping[str, str | None], counted: PageData) -> dict[str, Any]:
+def _build_chart_values(visit: Visit, wanted: Mapping[str, str | None], counted: PageData) -> dict[str, Any]:
     tops = counted.value or {"rules": [], "agents": []}
     link = partial(visit.query.with_changes, offset=None)
     return {
         "query": visit.query,
-        "is_events": kind_of(visit.query) == "events",
+        "is_events": parse_record_kind(visit.query) == "events",
         "since": wanted["since"],
         "until": wanted["until"],
         "counted": counted,
-        "bars": bars_of(counted.value) if counted.value else None,
+        "bars": build_histogram_bars(counted.value) if counted.value else None,
         "top_rules": [
             {
-                **each,
-                "name": each["description"],
-                "band": band_of(each["level"]),
-                "link": link(rule=each["id"]),
+                **rule,
+                "name": rule["description"],
+                "band": severity_band(rule["level"]),
+                "link": link(rule=rule["id"]),
             }
-            for each in tops["rules"]
+            for rule in tops["rules"]
         ],
         "top_agents": [
-            {**each, "name": each["name"] or each["id"], "band": "", "link": link(agent=each["id"])}
-            for each in tops["agents"]
+            {**agent, "name": agent["name"] or agent["id"], "band": "", "link": link(agent=agent["id"])}
+            for agent in tops["agents"]
         ],
     }
 
 
-async def _nodes(visit: Visit) -> list[str]:
+async def _fetch_node_names(visit: Visit) -> list[str]:
     """Return the names of the nodes, or none if the user may not see them."""
-    found: PageData = await visit.try_get("/cluster/nodes", select="name")
-    return [each["name"] for each in found.value["affected_items"]] if found.value else []
+    response: PageData = await visit.try_get("/cluster/nodes", select="name")
+    return [node["name"] for node in response.value["affected_items"]] if response.value else []
 
 
-def _moments(query: FormFields, zone: tzinfo) -> dict[str, str | None]:
+def _convert_times_to_utc(query: FormFields, zone: tzinfo) -> dict[str, str | None]:
     """Convert the form's times from the user's time zone to UTC, so that others can use the address."""
     return {
         "from": None,
         "to": None,
-        "since": utc_text(query["from"], zone) or query["since"],
-        "until": utc_text(query["to"], zone) or query["until"],
+        "since": to_utc_text(query["from"], zone) or query["since"],
+        "until": to_utc_text(query["to"], zone) or query["until"],
     }
 
 
-def _yesterday(at: datetime, zone: tzinfo) -> dict[str, str]:
+def _yesterday_period(at: datetime, zone: tzinfo) -> dict[str, str]:
     today = at.astimezone(zone).date()
-    return {"since": utc_text(str(today - timedelta(days=1)), zone), "until": utc_text(str(today), zone)}
+    return {
+        "since": to_utc_text(str(today - timedelta(days=1)), zone),
+        "until": to_utc_text(str(today), zone),
+    }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from garrison.console.choices import names
+from garrison.console.choices import fetch_names
 from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.visit import FormFields, PageData, Visit
@@ -21,29 +21,29 @@ RECENT = 15
 def routes() -> list[PageRoute]:
     """Return the routes of `/enroll`."""
     return [
-        page_route("GET /enroll", enroll),
-        page_route("POST /enroll/password", reveal),
+        page_route("GET /enroll", show_enrollment),
+        page_route("POST /enroll/password", reveal_password),
         page_route("POST /enroll/key", make_key),
     ]
 
 
-async def enroll(visit: Visit) -> Page:
+async def show_enrollment(visit: Visit) -> Page:
     """Show the form with its commands. With `only=recent`, show only the newest agents, for updates of the page."""
     if visit.query["only"] == "recent":
-        return Page("agents/enroll_recent.html", {"recent": await _recent(visit)})
-    return await _page(visit, visit.query)
+        return Page("agents/enroll_recent.html", {"recent": await _fetch_recent_agents(visit)})
+    return await _render_page(visit, visit.query)
 
 
-async def reveal(visit: Visit) -> Page:
+async def reveal_password(visit: Visit) -> Page:
     """Show the password in the commands. This needs a form, because the journal records it."""
-    return await _page(visit, visit.form, is_revealed=True)
+    return await _render_page(visit, visit.form, is_revealed=True)
 
 
 async def make_key(visit: Visit) -> Page:
     """Create an agent and show its key with the commands. Only this page shows them."""
     name, ip = visit.form["name"], visit.form["ip"] or "any"
     made = (await visit.do("POST", "/agents", {"name": name, "ip": ip}))["data"]
-    selection = _selection(visit.form, await _addresses(visit))
+    selection = _read_command_options(visit.form, await _fetch_node_addresses(visit))
     order = {
         "os": selection["os"],
         "address": selection["address"],
@@ -51,11 +51,11 @@ async def make_key(visit: Visit) -> Page:
         "agent_id": made["id"],
         "reveal": True,
     }
-    steps = await _commands(visit, order) if selection["address"] else None
-    return await _page(visit, visit.form, made={"name": name, **made, "steps": steps})
+    steps = await _fetch_commands(visit, order) if selection["address"] else None
+    return await _render_page(visit, visit.form, made={"name": name, **made, "steps": steps})
 
 
-def _selection(given: FormFields, addresses: list[str]) -> dict[str, str]:
+def _read_command_options(given: FormFields, addresses: list[str]) -> dict[str, str]:
     """Return the options of the commands. The default address is the first node, with the others as fallbacks."""
     system = given["os"] if given["os"] in SYSTEMS else SYSTEMS[0]
     falls_back = len(addresses) > 1 and (given["fallbacks"] == "yes" or not given["address"])
@@ -69,17 +69,17 @@ def _selection(given: FormFields, addresses: list[str]) -> dict[str, str]:
     }
 
 
-async def _addresses(visit: Visit) -> list[str]:
+async def _fetch_node_addresses(visit: Visit) -> list[str]:
     cluster = await visit.try_get("/x/v1/topology")
-    return [each["address"] for each in cluster.value["view"]["nodes"]] if cluster.value else []
+    return [node["address"] for node in cluster.value["view"]["nodes"]] if cluster.value else []
 
 
-async def _page(
+async def _render_page(
     visit: Visit, given: FormFields, *, is_revealed: bool = False, made: dict[str, Any] | None = None
 ) -> Page:
-    addresses = await _addresses(visit)
-    selection = _selection(given, addresses)
-    trust = await _trust(visit, selection)
+    addresses = await _fetch_node_addresses(visit)
+    selection = _read_command_options(given, addresses)
+    trust = await _fetch_trust_status(visit, selection)
     if trust is not None and trust.value and not trust.value["reason"]:
         selection["verify_manager"] = "yes" if given["verify_manager"] == "yes" else ""
     order: dict[str, Any] = {name: value for name, value in selection.items() if value}
@@ -94,19 +94,19 @@ async def _page(
             "has_own": selection["os"] in OF_OWN_AGENT,
             "addresses": addresses,
             "trust": trust,
-            "groups": await names(visit, "/groups"),
-            "commands": await _commands(visit, order) if selection["address"] else None,
+            "groups": await fetch_names(visit, "/groups"),
+            "commands": await _fetch_commands(visit, order) if selection["address"] else None,
             "made": made,
             # An address that somebody gave is tried; one that is only proposed costs no time.
             "reach": await visit.try_get("/x/v1/enrollment/reach", address=selection["address"])
             if given["address"]
             else None,
-            "recent": await _recent(visit),
+            "recent": await _fetch_recent_agents(visit),
         },
     )
 
 
-async def _trust(visit: Visit, selection: dict[str, str]) -> PageData | None:
+async def _fetch_trust_status(visit: Visit, selection: dict[str, str]) -> PageData | None:
     """Return whether agents can verify this cluster when they enroll."""
     if not selection["address"]:
         return None
@@ -114,7 +114,7 @@ async def _trust(visit: Visit, selection: dict[str, str]) -> PageData | None:
     return await visit.try_get("/x/v1/enrollment/trust", address=selection["address"], fallbacks=falls_back)
 
 
-async def _commands(visit: Visit, order: dict[str, Any]) -> PageData:
+async def _fetch_commands(visit: Visit, order: dict[str, Any]) -> PageData:
     try:
         return PageData((await visit.do("POST", "/x/v1/enrollment/commands", order))["data"])
     except ApiFault as fault:
@@ -123,6 +123,6 @@ async def _commands(visit: Visit, order: dict[str, Any]) -> PageData:
         return PageData(fault=fault)
 
 
-async def _recent(visit: Visit) -> PageData:
+async def _fetch_recent_agents(visit: Visit) -> PageData:
     part = await visit.try_get("/x/v1/enrollment/recent")
     return part if part.value is None else PageData(part.value["affected_items"][:RECENT])

@@ -14,20 +14,26 @@ ROWS = 100
 
 def routes() -> list[PageRoute]:
     """Return the route of `/agents/lost`. It must precede the pages of single agents."""
-    return [page_route("GET /agents/lost", lost)]
+    return [page_route("GET /agents/lost", list_lost_agents)]
 
 
-async def lost(visit: Visit) -> Page:
+async def list_lost_agents(visit: Visit) -> Page:
     """Show all lost agents, the latest loss first."""
     offset = visit.query.whole("offset", 0, 10**8)
-    found = await visit.get(PATH, offset=offset, limit=ROWS)
-    return Page("agents/lost.html", {"found": found, "offset": offset, "limit": ROWS, "query": visit.query})
+    response = await visit.get(PATH, offset=offset, limit=ROWS)
+    return Page(
+        "agents/lost.html", {"found": response, "offset": offset, "limit": ROWS, "query": visit.query}
+    )
 
 
-async def lost_of(visit: Visit, agents: Iterable[Mapping[str, Any]]) -> dict[str, float]:
+async def fetch_loss_times(visit: Visit, agents: Iterable[Mapping[str, Any]]) -> dict[str, float]:
     """Return the time of the loss for each lost agent, by id."""
     ids = [agent["id"] for agent in agents if agent["status"] in ("active", "pending")]
     if not ids:
         return {}
     part = await visit.try_get(PATH, agents_list=ids, limit=len(ids))
-    return {each["id"]: each["lost_at"] for each in part.value["affected_items"]} if part.value else {}
+    return (
+        {lost_agent["id"]: lost_agent["lost_at"] for lost_agent in part.value["affected_items"]}
+        if part.value
+        else {}
+    )

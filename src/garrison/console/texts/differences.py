@@ -59,49 +59,51 @@ class _LineEdit:
     lines: Sequence[str]
 
 
-def differences(before: str, after: str) -> TextDifference:
+def diff_texts(before: str, after: str) -> TextDifference:
     """Return the changes from `before` to `after`. Equal texts give no lines."""
     if before == after:
         return TextDifference((), 0, 0)
-    old, new = _lines(before), _lines(after)
-    edits = _edits(old, new)
-    found = list(_told(old, new, edits))
+    old, new = _split_lines(before), _split_lines(after)
+    edits = _find_edits(old, new)
+    diff_lines = list(_format_edits(old, new, edits))
     return TextDifference(
-        lines=tuple(found[:MAX_SHOWN]),
+        lines=tuple(diff_lines[:MAX_SHOWN]),
         added=sum(len(edit.lines) for edit in edits),
         removed=sum(edit.end - edit.begin for edit in edits),
-        left_out=max(0, len(found) - MAX_SHOWN),
+        left_out=max(0, len(diff_lines) - MAX_SHOWN),
     )
 
 
-def merged(base: str, mine: str, theirs: str) -> MergedText:
+def merge_texts(base: str, mine: str, theirs: str) -> MergedText:
     """Return `base` with both changes. Conflicting changes appear one below the other."""
     old = base.split("\n")
-    both = [(edit, 0) for edit in _edits(old, mine.split("\n"))]
-    both += [(edit, 1) for edit in _edits(old, theirs.split("\n"))]
-    found: list[str] = []
+    both = [(edit, 0) for edit in _find_edits(old, mine.split("\n"))]
+    both += [(edit, 1) for edit in _find_edits(old, theirs.split("\n"))]
+    merged_lines: list[str] = []
     conflicts: list[int] = []
     at = 0
-    for begin, end, sides in _touching(sorted(both, key=lambda each: (each[0].begin, each[0].end))):
-        found += old[at:begin]
+    for begin, end, sides in _group_adjacent_edits(
+        sorted(both, key=lambda each: (each[0].begin, each[0].end))
+    ):
+        merged_lines += old[at:begin]
         at = end
-        my, their = (_applied(old, begin, end, edits) for edits in sides)
+        my, their = (_apply_edits(old, begin, end, edits) for edits in sides)
         if my == their or not sides[1]:
-            found += my
+            merged_lines += my
         elif not sides[0]:
-            found += their
+            merged_lines += their
         else:
-            conflicts.append(len(found) + 1)
-            found += [MINE, *my, PARTED, *their, THEIRS]
-    return MergedText("\n".join(found + old[at:]), tuple(conflicts))
+            conflicts.append(len(merged_lines) + 1)
+            merged_lines += [MINE, *my, PARTED, *their, THEIRS]
+    return MergedText("\n".join(merged_lines + old[at:]), tuple(conflicts))
 
 
-def _lines(text: str) -> list[str]:
+def _split_lines(text: str) -> list[str]:
     """Return the lines of a text. A line end at its end adds no empty line."""
     return text.removesuffix("\n").split("\n") if text else []
 
 
-def _edits(old: Sequence[str], new: Sequence[str]) -> list[_LineEdit]:
+def _find_edits(old: Sequence[str], new: Sequence[str]) -> list[_LineEdit]:
     begin = 0
     while begin < min(len(old), len(new)) and old[begin] == new[begin]:
         begin += 1
@@ -120,7 +122,9 @@ def _edits(old: Sequence[str], new: Sequence[str]) -> list[_LineEdit]:
     ]
 
 
-def _told(old: Sequence[str], new: Sequence[str], edits: Sequence[_LineEdit]) -> Iterator[DifferenceLine]:
+def _format_edits(
+    old: Sequence[str], new: Sequence[str], edits: Sequence[_LineEdit]
+) -> Iterator[DifferenceLine]:
     """Yield each edit with its context, and a gap for hidden equal lines."""
     at, shift = 0, 0
     for place, edit in enumerate(edits):
@@ -139,7 +143,7 @@ def _told(old: Sequence[str], new: Sequence[str], edits: Sequence[_LineEdit]) ->
         yield DifferenceLine("gap", "", at + shift + 1)
 
 
-def _touching(
+def _group_adjacent_edits(
     edits: Sequence[tuple[_LineEdit, int]],
 ) -> Iterator[tuple[int, int, tuple[list[_LineEdit], list[_LineEdit]]]]:
     """Yield parts of the old text with the edits of both sides. Adjacent edits are in one part."""
@@ -148,15 +152,15 @@ def _touching(
         number += edit.begin > end
         end = max(end, edit.end)
         numbers.append(number)
-    for _, group in groupby(zip(numbers, edits, strict=True), key=lambda each: each[0]):
-        part = [each for _, each in group]
+    for _, group in groupby(zip(numbers, edits, strict=True), key=lambda entry: entry[0]):
+        part = [entry for _, entry in group]
         sides = ([edit for edit, side in part if side == 0], [edit for edit, side in part if side == 1])
         yield part[0][0].begin, max(edit.end for edit, _ in part), sides
 
 
-def _applied(old: Sequence[str], begin: int, end: int, edits: Sequence[_LineEdit]) -> list[str]:
-    found: list[str] = []
+def _apply_edits(old: Sequence[str], begin: int, end: int, edits: Sequence[_LineEdit]) -> list[str]:
+    new_lines: list[str] = []
     for edit in edits:
-        found += [*old[begin : edit.begin], *edit.lines]
+        new_lines += [*old[begin : edit.begin], *edit.lines]
         begin = edit.end
-    return [*found, *old[begin:end]]
+    return [*new_lines, *old[begin:end]]

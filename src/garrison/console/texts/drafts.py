@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from garrison.console.texts.differences import TextDifference, differences, merged
-from garrison.console.visit import FormFields, digest
+from garrison.console.texts.differences import TextDifference, diff_texts, merge_texts
+from garrison.console.visit import FormFields, content_digest
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,24 +32,28 @@ class ConcurrentEdit:
 def draft_of_file(content: bytes) -> TextDraft | None:
     """Return the draft of a saved file, or None if it is not UTF-8, because the editor would damage it."""
     try:
-        text = _plain(content.decode("utf-8"))
+        text = _normalize_newlines(content.decode("utf-8"))
     except UnicodeDecodeError:
         return None
-    return TextDraft(text=text, base=text, started=digest(content))
+    return TextDraft(text=text, base=text, started=content_digest(content))
 
 
 def draft_of_form(form: FormFields) -> TextDraft:
     """Return the draft in a form. Browsers send every line end as CR and LF."""
-    return TextDraft(text=_plain(form.raw("text")), base=_plain(form.raw("base")), started=form["started"])
+    return TextDraft(
+        text=_normalize_newlines(form.raw("text")),
+        base=_normalize_newlines(form.raw("base")),
+        started=form["started"],
+    )
 
 
 def merge_drafts(draft: TextDraft, saved: TextDraft) -> tuple[TextDraft, ConcurrentEdit]:
     """Return the draft merged with the saved text, and both changes."""
-    found = merged(draft.base, draft.text, saved.base)
-    both = TextDraft(text=found.text, base=saved.base, started=saved.started)
-    theirs, mine = differences(draft.base, saved.base), differences(draft.base, draft.text)
-    return both, ConcurrentEdit(theirs=theirs, mine=mine, conflicts=found.conflicts)
+    merge_result = merge_texts(draft.base, draft.text, saved.base)
+    both = TextDraft(text=merge_result.text, base=saved.base, started=saved.started)
+    theirs, mine = diff_texts(draft.base, saved.base), diff_texts(draft.base, draft.text)
+    return both, ConcurrentEdit(theirs=theirs, mine=mine, conflicts=merge_result.conflicts)
 
 
-def _plain(text: str) -> str:
+def _normalize_newlines(text: str) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")

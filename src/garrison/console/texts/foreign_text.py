@@ -17,14 +17,17 @@ LOST = "\ufffd"
 _FOREIGN = re.compile("[\ud800-\udfff]")
 
 
-def read_as(value: Any, encoding: str) -> Any:
+def decode_for_display(value: Any, encoding: str) -> Any:
     """Return the values of an answer. Texts with such bytes are decoded in the encoding."""
     if isinstance(value, str):
         return text_read_as(value, encoding) if _FOREIGN.search(value) else value
     if isinstance(value, list):
-        return [read_as(each, encoding) for each in value]
+        return [decode_for_display(child, encoding) for child in value]
     if isinstance(value, dict):
-        return {read_as(name, encoding): read_as(each, encoding) for name, each in value.items()}
+        return {
+            decode_for_display(name, encoding): decode_for_display(child, encoding)
+            for name, child in value.items()
+        }
     return value
 
 

@@ -26,24 +26,24 @@ class OptionConflict:
     groups: tuple[str, ...]
 
 
-def conflicts(texts: Mapping[str, str]) -> list[OptionConflict]:
+def find_conflicts(texts: Mapping[str, str]) -> list[OptionConflict]:
     """Return options with several values. `texts` are `agent.conf` files by group, in order; invalid XML is skipped."""
-    found: dict[Way, dict[str, str]] = {}
+    values_by_option: dict[Way, dict[str, str]] = {}
     for group, text in texts.items():
-        for way, value in _options(text):
-            found.setdefault(way, {})[group] = value
+        for way, value in _parse_options(text):
+            values_by_option.setdefault(way, {})[group] = value
     return [
         OptionConflict("/".join(way), tuple(values))
-        for way, values in found.items()
+        for way, values in values_by_option.items()
         if len(set(values.values())) > 1
     ]
 
 
-def _options(text: str) -> Iterable[tuple[Way, str]]:
+def _parse_options(text: str) -> Iterable[tuple[Way, str]]:
     """Return every option with its value. Conditions of a block are a part of the option's name."""
     way: list[str] = []
     words: list[str] = []
-    found: dict[Way, str] = {}
+    options: dict[Way, str] = {}
     has_inner = False
 
     def begin(name: str, attributes: dict[str, str]) -> None:
@@ -57,8 +57,8 @@ def _options(text: str) -> Iterable[tuple[Way, str]]:
 
     def end(name: str) -> None:
         nonlocal has_inner
-        if not has_inner and not any(each.partition("[")[0] in ADDING for each in way[2:]):
-            found[_shown(way)] = "".join(words).strip()
+        if not has_inner and not any(segment.partition("[")[0] in ADDING for segment in way[2:]):
+            options[_to_display_path(way)] = "".join(words).strip()
         way.pop()
         has_inner = True
 
@@ -70,10 +70,10 @@ def _options(text: str) -> Iterable[tuple[Way, str]]:
         parser.Parse(f"<all>{text}</all>", True)
     except (expat.ExpatError, RecursionError):
         return ()
-    return found.items()
+    return options.items()
 
 
-def _shown(way: list[str]) -> Way:
+def _to_display_path(way: list[str]) -> Way:
     """Return the path without the added root, and without a block that has no condition."""
     block = way[1].removeprefix("agent_config") if len(way) > 1 else ""
     return (*((block,) if block else ()), *way[2:])

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from garrison.console.alerts.rows import AlertField, band_of, member
+from garrison.console.alerts.rows import AlertField, get_nested, severity_band
 
 MAX_REFUSALS = 40
 MAX_COUNTING = 10
@@ -51,56 +51,59 @@ class LogTestResult:
     """Number of rules for other decoders among those that did not match."""
 
 
-def failed_trial(log: str, fault: str) -> LogTestResult:
+def make_failed_result(log: str, fault: str) -> LogTestResult:
     """Return the result for a log that could not be tested."""
     return LogTestResult(log=log, fault=fault)
 
 
-def trial_of(log: str, answer: Mapping[str, Any]) -> LogTestResult:
+def parse_logtest_result(log: str, answer: Mapping[str, Any]) -> LogTestResult:
     """Return the result in an answer of the log test."""
     output, explained = answer["output"], answer.get("explain") or {}
     way, refused = explained.get("way", ()), explained.get("refused", ())
-    level = member(output, "rule", "level") or 0
+    level = get_nested(output, "rule", "level") or 0
     return LogTestResult(
         log=log,
-        header=tuple(_leaves(output.get("predecoder") or {})),
-        decoder=_text(member(output, "decoder", "name")),
-        parent=_text(member(output, "decoder", "parent")),
-        fields=tuple(_leaves(output.get("data") or {})),
-        rule=_text(member(output, "rule", "id")),
+        header=tuple(_flatten_fields(output.get("predecoder") or {})),
+        decoder=_format_value(get_nested(output, "decoder", "name")),
+        parent=_format_value(get_nested(output, "decoder", "parent")),
+        fields=tuple(_flatten_fields(output.get("data") or {})),
+        rule=_format_value(get_nested(output, "rule", "id")),
         level=level,
-        band=band_of(level),
-        description=_text(member(output, "rule", "description")),
-        groups=tuple(member(output, "rule", "groups") or ()),
+        band=severity_band(level),
+        description=_format_value(get_nested(output, "rule", "description")),
+        groups=tuple(get_nested(output, "rule", "groups") or ()),
         is_alert=bool(answer.get("alert")),
         messages=tuple(text for text in answer.get("messages", ()) if not text.startswith("INFO")),
-        sigma_matches=member(answer, "sigma", "output", "rule", "sigma") or (),
-        is_sigma_alert=bool(member(answer, "sigma", "alert")),
+        sigma_matches=get_nested(answer, "sigma", "output", "rule", "sigma") or (),
+        is_sigma_alert=bool(get_nested(answer, "sigma", "alert")),
         way=way,
         decoders=explained.get("decoders", ()),
         decoders_tried=explained.get("decoders_tried", 0),
-        refused=[each for each in refused if not each["count"]][:MAX_REFUSALS],
-        counting=sorted((each for each in (*way, *refused) if each["count"]), key=_left)[:MAX_COUNTING],
+        refused=[tested_rule for tested_rule in refused if not tested_rule["count"]][:MAX_REFUSALS],
+        counting=sorted(
+            (tested_rule for tested_rule in (*way, *refused) if tested_rule["count"]),
+            key=_remaining_event_share,
+        )[:MAX_COUNTING],
         refused_count=explained.get("refused_count", 0),
         foreign=explained.get("of_other_decoders", 0),
     )
 
 
-def _left(rule: Mapping[str, Any]) -> float:
+def _remaining_event_share(rule: Mapping[str, Any]) -> float:
     """Return the share of events that a counting rule still needs."""
     seen, needed = int(rule["count"]["seen"]), int(rule["count"]["needed"])
     return 1 - seen / max(1, needed)
 
 
-def _leaves(members: Mapping[str, Any], prefix: str = "") -> list[AlertField]:
-    found: list[AlertField] = []
+def _flatten_fields(members: Mapping[str, Any], prefix: str = "") -> list[AlertField]:
+    fields: list[AlertField] = []
     for name, value in members.items():
         if isinstance(value, dict):
-            found += _leaves(value, f"{prefix}{name}.")
+            fields += _flatten_fields(value, f"{prefix}{name}.")
         else:
-            found.append(AlertField(name=f"{prefix}{name}", value=_text(value)))
-    return found
+            fields.append(AlertField(name=f"{prefix}{name}", value=_format_value(value)))
+    return fields
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     return "" if value is None else str(value)

@@ -26,7 +26,7 @@ class Phrase:
     names: tuple[str, ...]
     translation: str
 
-    def values_in(self, text: str) -> dict[str, str] | None:
+    def extract_values(self, text: str) -> dict[str, str] | None:
         """Return the values by name, or None for another sentence. It never backtracks, because logs are hostile."""
         if not self.names:
             return {} if text == self.words[0] else None
@@ -35,9 +35,9 @@ class Phrase:
             return None
         rest, values = text.removeprefix(first).removesuffix(last), []
         for word in inner:
-            value, found, rest = rest.partition(word)
+            value, separator, rest = rest.partition(word)
             # A value that contains the separator could pose as the next value, such as the source address.
-            if not found or (word.strip(" :") and rest.count(word) >= inner.count(word)):
+            if not separator or (word.strip(" :") and rest.count(word) >= inner.count(word)):
                 return None
             values.append(value)
         return dict(zip(self.names, [*values, rest], strict=True))
@@ -56,7 +56,7 @@ class Phrasebook:
     def translate(self, topic: str, text: str, *, is_nested: bool = False) -> str | None:
         """Return the translation, or None for an unknown or ambiguous sentence."""
         for phrase in self._topics.get(topic, ()):
-            if (values := phrase.values_in(text)) is not None:
+            if (values := phrase.extract_values(text)) is not None:
                 break
         else:
             return None

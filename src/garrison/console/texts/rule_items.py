@@ -32,12 +32,12 @@ class ShownOption:
     more: str = ""
 
 
-def is_own(item: Item) -> bool:
+def is_custom_rule(item: Item) -> bool:
     """Return True for rules in custom files."""
     return str(item["relative_dirname"]).startswith(OWN_FOLDERS)
 
 
-def in_force(items: Sequence[Item]) -> Item:
+def find_effective_rule(items: Sequence[Item]) -> Item:
     """Return the active rule among those with one id: the last that overwrites, else the first."""
     loaded = [item for item in items if item["status"] == "enabled"] or items
     return next(
@@ -48,7 +48,7 @@ def in_force(items: Sequence[Item]) -> Item:
 
 def parents_of(item: Item) -> list[int]:
     """Return the ids of the parent rules."""
-    texts = [text for name in _PARENTS for text in _texts(item["details"].get(name))]
+    texts = [text for name in _PARENTS for text in _extract_texts(item["details"].get(name))]
     return list(dict.fromkeys(int(number) for text in texts for number in re.findall(r"[0-9]{1,9}", text)))
 
 
@@ -62,8 +62,8 @@ def conditions_of(item: Item) -> list[ShownOption]:
     return [
         condition
         for name, value in item["details"].items()
-        for each in (value if isinstance(value, list) else [value])
-        for condition in _conditions(name, each)
+        for option_value in (value if isinstance(value, list) else [value])
+        for condition in _format_conditions(name, option_value)
     ]
 
 
@@ -72,7 +72,7 @@ def compliance_of(item: Item) -> list[tuple[str, str, list[str]]]:
     return [(name, shown, item[name]) for name, shown in COMPLIANCE.items() if item.get(name)]
 
 
-def _conditions(name: str, value: Any) -> Iterator[ShownOption]:
+def _format_conditions(name: str, value: Any) -> Iterator[ShownOption]:
     if isinstance(value, Mapping):
         more = " ".join(f'{key}="{text}"' for key, text in value.items() if key != "pattern")
         yield ShownOption(name=name, text=str(value.get("pattern", "")), more=more)
@@ -80,9 +80,9 @@ def _conditions(name: str, value: Any) -> Iterator[ShownOption]:
         yield ShownOption(name=name, text=str(value))
 
 
-def _texts(value: Any) -> list[str]:
+def _extract_texts(value: Any) -> list[str]:
     if value is None:
         return []
     if isinstance(value, list):
-        return [text for each in value for text in _texts(each)]
+        return [text for element in value for text in _extract_texts(element)]
     return [str(value.get("pattern", "")) if isinstance(value, Mapping) else str(value)]

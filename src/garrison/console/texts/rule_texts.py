@@ -34,7 +34,7 @@ class RuleSource:
         return first + end + dedent(rest)
 
 
-def written(file: str, rule: int) -> RuleSource | None:
+def find_rule_source(file: str, rule: int) -> RuleSource | None:
     """Return the last rule with this id in the text of a file, or None."""
     plain = _COMMENT.sub(lambda found: re.sub(r"[^\n]", " ", found[0]), file)
     pattern = rf"""<rule\b(?=[^>]*?\sid=["']0*{rule}["'])[^>]*>.*?</rule\s*>"""
@@ -51,7 +51,7 @@ def written(file: str, rule: int) -> RuleSource | None:
     )
 
 
-def overwriting(found: RuleSource) -> str:
+def make_overwriting_copy(found: RuleSource) -> str:
     """Return a copy of the rule that overwrites the original, in its own group.
 
     The other file lacks the variables of this one, so the copy contains their values.

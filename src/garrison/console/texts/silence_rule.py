@@ -29,18 +29,18 @@ class SilenceScope:
     def conditions(self) -> Iterator[str]:
         """Yield the rule's options. Raises `ValueError` if `address` is neither an IP address nor a network."""
         if self.host:
-            yield f'<hostname type="pcre2">^{_literal(self.host)}$</hostname>'
+            yield f'<hostname type="pcre2">^{_escape_pattern(self.host)}$</hostname>'
         if self.address:
             network = ipaddress.ip_network(self.address.partition("%")[0], strict=False)
             yield f"<srcip>{network.network_address if network.num_addresses == 1 else network}</srcip>"
         if self.user:
-            yield f'<user type="pcre2">^{_literal(self.user)}$</user>'
+            yield f'<user type="pcre2">^{_escape_pattern(self.user)}$</user>'
         if self.location:
             # The location of an agent's event begins with "(name) address->".
-            yield rf'<location type="pcre2">(?:^|-\x3e){_literal(self.location)}$</location>'
+            yield rf'<location type="pcre2">(?:^|-\x3e){_escape_pattern(self.location)}$</location>'
 
 
-def silence_rule(number: int, parent: int, scope: SilenceScope, reason: str) -> str:
+def render_silence_rule(number: int, parent: int, scope: SilenceScope, reason: str) -> str:
     """Return the text of rule `number` in its own group. Raises `ValueError` for an invalid address."""
     words = re.sub(r"[^\w.,:;/#@()，。-]+", " ", reason).strip()
     options = (
@@ -53,13 +53,13 @@ def silence_rule(number: int, parent: int, scope: SilenceScope, reason: str) -> 
     return f'<group name="silenced,">\n  <rule id="{number}" level="1">\n{lines}  </rule>\n</group>\n'
 
 
-def free_id(file: str, loaded: Iterable[int]) -> int | None:
+def find_free_id(file: str, loaded: Iterable[int]) -> int | None:
     """Return the first id that neither the file's text nor a loaded rule has; None if all are taken."""
     taken = {*loaded, *map(int, re.findall(r"""\sid=["']([0-9]{6})["']""", file))}
     return next((number for number in IDS if number not in taken), None)
 
 
-def _literal(text: str) -> str:
+def _escape_pattern(text: str) -> str:
     """Return a pattern for exactly these bytes, without characters that have a meaning in rule files."""
     escaped = re.sub(rb"[^A-Za-z0-9_/:@.-]", lambda byte: rb"\x%02x" % byte[0][0], text.encode())
     return escaped.decode().replace(".", r"\.")

@@ -20,7 +20,7 @@ _COMMANDS = (
 )
 
 
-def update_command(release: str, packages: Sequence[str]) -> str:
+def build_update_command(release: str, packages: Sequence[str]) -> str:
     """Return the command for hosts of this release; an empty text if the console knows none."""
     command = next((text for names, text in _COMMANDS if release.lower().startswith(names)), "")
     plain = [name for name in packages if _PLAIN_NAME.fullmatch(name)]

@@ -24,7 +24,7 @@ from garrison.coordination.link import (
     FileStore,
     Removed,
 )
-from garrison.coordination.stream_reader import present_entries, without_ghosts
+from garrison.coordination.stream_reader import collect_current_entries, with_missed_removals
 from garrison.coordination.transfer import ENGINE, Chunk, Transfer
 from garrison.core.errors import CoordinationError, PeerError, WrongRevision
 from garrison.core.rpc import TABLE, A, Request, answer_type, encode
@@ -88,8 +88,8 @@ class GatewayBucket:
         self._name = name
 
     async def get(self, key: str) -> BucketEntry | None:
-        found = (await self._link.ask(messages.GetEntry(self._name, key))).entry
-        return found.entry() if found is not None else None
+        row = (await self._link.ask(messages.GetEntry(self._name, key))).entry
+        return row.entry() if row is not None else None
 
     async def create(self, key: str, value: bytes) -> int:
         return await self._write(key, value, 0)
@@ -112,7 +112,7 @@ class GatewayBucket:
         raise CoordinationError("a node with a worker's identity writes one key at a time")
 
     async def entries(self) -> list[BucketEntry]:
-        return await present_entries(self._follow(Stop()), self._name)
+        return await collect_current_entries(self._stream_changes(Stop()), self._name)
 
     async def watch(
         self, stop: Stop, after: int = 0, known: Iterable[str] = (), begins: Begins | None = None
@@ -123,15 +123,15 @@ class GatewayBucket:
             try:
                 if begins is not None and not await begins():
                     return
-                async with aclosing(self._follow(stop)) as changes:
-                    async for change in without_ghosts(changes, delivered):
+                async with aclosing(self._stream_changes(stop)) as changes:
+                    async for change in with_missed_removals(changes, delivered):
                         yield change
             except CoordinationError as error:
                 log.debug("Watching %s through the gateway: %s", self._name, error)
             if not await self._link.pause_before_retry(stop):
                 return
 
-    async def _follow(self, stop: Stop) -> AsyncGenerator[Change, None]:
+    async def _stream_changes(self, stop: Stop) -> AsyncGenerator[Change, None]:
         """All entries, `CaughtUp`, then changes. Ends when the gateway has forgotten this position, or at `stop`."""
         page = first = await self._link.ask(messages.GetPage(self._name, ""))
         rows = list(page.entries)
@@ -140,8 +140,8 @@ class GatewayBucket:
             if page.epoch != first.epoch:
                 return
             rows += page.entries
-        for each in sorted(rows, key=lambda each: each.revision):
-            if entry := each.entry():
+        for row in sorted(rows, key=lambda row: row.revision):
+            if entry := row.entry():
                 yield entry
         position, is_caught_up = first.position, False
         while not stop.is_set():

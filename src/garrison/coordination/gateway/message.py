@@ -94,7 +94,7 @@ class ChangeRow(Struct, omit_defaults=True, frozen=True):
         )
 
 
-def change_row(change: BucketEntry | Removed) -> ChangeRow:
+def to_change_row(change: BucketEntry | Removed) -> ChangeRow:
     """A change as a row of an answer."""
     if isinstance(change, BucketEntry):
         return ChangeRow(change.key, change.revision, change.value)
@@ -235,7 +235,9 @@ def encode_error(error: CoordinationError | Refused) -> bytes:
     if isinstance(error, Refused):
         return encode(GatewayFailure("refused", error.message[:500], error.code))
     return encode(
-        GatewayFailure(next(kind for kind, each in _KINDS if isinstance(error, each)), str(error)[:500])
+        GatewayFailure(
+            next(kind for kind, error_class in _KINDS if isinstance(error, error_class)), str(error)[:500]
+        )
     )
 
 

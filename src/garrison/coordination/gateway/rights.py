@@ -49,7 +49,7 @@ def may_read(bucket: str) -> bool:
 def may_publish(node: str, subject: str, data: bytes) -> bool:
     """True when the worker `node` may publish this: keepalives in its own name, and its own alerts."""
     if subject in PUBLISHED:
-        return _member(data, "node") == node
+        return _read_json_field(data, "node") == node
     return subject == f"{ALERTS}.{escape(node)}"
 
 
@@ -60,9 +60,9 @@ def may_write(node: str, bucket: str, key: str, value: bytes) -> bool:
     """
     match bucket:
         case "nodes":
-            return key == node and _member(value, "name") == node and _describes_a_worker(value)
+            return key == node and _read_json_field(value, "name") == node and _describes_a_worker(value)
         case "status":
-            return _member(value, "node") == node and _member(value, "id") == key
+            return _read_json_field(value, "node") == node and _read_json_field(value, "id") == key
     return False
 
 
@@ -73,15 +73,15 @@ def may_delete(node: str, bucket: str, key: str) -> bool:
 
 def _describes_a_worker(value: bytes) -> bool:
     """False for an entry that poses as a member or a candidate, or whose version would keep other nodes from joining."""
-    protocol = _member(value, "protocol")
+    protocol = _read_json_field(value, "protocol")
     return (
-        _member(value, "is_member") is not True
-        and _member(value, "type") in (None, "worker")
+        _read_json_field(value, "is_member") is not True
+        and _read_json_field(value, "type") in (None, "worker")
         and version.are_compatible(protocol if isinstance(protocol, int) else 1, version.NODE_PROTOCOL)
     )
 
 
-def _member(value: bytes, name: str) -> object:
+def _read_json_field(value: bytes, name: str) -> object:
     try:
         values = json.loads(value)
     except (ValueError, RecursionError):

@@ -52,24 +52,24 @@ class GatewayTable:
     def page(self, after: str, max_bytes: int) -> tuple[list[BucketEntry], bool]:
         """Entries whose keys follow `after`, about `max_bytes` of them; True when there are more."""
         place = bisect_right(self._keys, after) if after else 0
-        found, size = [], 0
+        entries, size = [], 0
         while place < len(self._keys) and size < max_bytes:
             entry = self._entries[self._keys[place]]
-            found.append(entry)
+            entries.append(entry)
             size += len(entry.key) + len(entry.value) + 50
             place += 1
-        return found, place < len(self._keys)
+        return entries, place < len(self._keys)
 
     def since(self, position: int, max_bytes: int) -> list[BucketEntry | Removed] | None:
         """The changes after `position`, about `max_bytes` of them; None when they are forgotten."""
         first = self.position - len(self._changes)
         if not first <= position <= self.position:
             return None
-        found: list[BucketEntry | Removed] = []
+        changes: list[BucketEntry | Removed] = []
         size = 0
         for change in islice(self._changes, position - first, None):
-            found.append(change)
+            changes.append(change)
             size += len(change.key) + 50 + (len(change.value) if isinstance(change, BucketEntry) else 0)
             if size >= max_bytes:
                 break
-        return found
+        return changes

@@ -45,7 +45,7 @@ class IdentityBundle:
 def encode_bundle(authorities: Authorities, leaf: NodeCertificate) -> bytes:
     """The file's content."""
     certificate = x509.load_pem_x509_certificate(leaf.certificate_pem)
-    cluster, node, role = _names(certificate)
+    cluster, node, role = _parse_subject_names(certificate)
     words = (
         "# Garrison identity 1. Keep it secret: whoever holds this file is this node.\n"
         f"# cluster: {cluster}\n# node: {node}\n# role: {role}\n"
@@ -69,21 +69,23 @@ def decode_bundle(text: bytes) -> IdentityBundle:
         key = serialization.load_pem_private_key(key_pem, None)
         if not isinstance(key, Ed25519PrivateKey) or leaf.public_key() != key.public_key():
             raise PeerError("its key is not the key of its certificate")
-        cluster, node, role = _names(leaf)
+        cluster, node, role = _parse_subject_names(leaf)
     except (ValueError, TypeError, IndexError) as error:
         raise PeerError("it is damaged") from error
     return IdentityBundle(
         cluster=cluster,
         node=node,
         role=role,
-        is_issued=_signer(leaf, nodes, issued) is issued,
+        is_issued=_find_signer(leaf, nodes, issued) is issued,
         leaf=NodeCertificate(certificate_pem=certificate_pem, key_pem=key_pem),
         authority_pem=authority_pem,
         issued_pem=issued_pem,
     )
 
 
-def _signer(leaf: x509.Certificate, nodes: x509.Certificate, issued: x509.Certificate) -> x509.Certificate:
+def _find_signer(
+    leaf: x509.Certificate, nodes: x509.Certificate, issued: x509.Certificate
+) -> x509.Certificate:
     for authority in (nodes, issued):
         try:
             leaf.verify_directly_issued_by(authority)
@@ -93,7 +95,7 @@ def _signer(leaf: x509.Certificate, nodes: x509.Certificate, issued: x509.Certif
     raise PeerError("its certificate is signed by neither of its authorities")
 
 
-def _names(certificate: x509.Certificate) -> tuple[str, str, str]:
+def _parse_subject_names(certificate: x509.Certificate) -> tuple[str, str, str]:
     """Cluster, node and role from the subject that `issue_leaf` wrote."""
     kinds = (NameOID.ORGANIZATION_NAME, NameOID.COMMON_NAME, NameOID.ORGANIZATIONAL_UNIT_NAME)
     cluster, node, role = (str(certificate.subject.get_attributes_for_oid(kind)[0].value) for kind in kinds)

@@ -100,16 +100,16 @@ def derive_authorities(key: str, cluster_name: str) -> Authorities:
     """
     return Authorities(
         nodes=derive_authority(key, cluster_name),
-        issued=_derive(key, cluster_name, _ISSUED_SALT, f"{cluster_name} issued authority"),
+        issued=_derive_named_authority(key, cluster_name, _ISSUED_SALT, f"{cluster_name} issued authority"),
     )
 
 
 def derive_authority(key: str, cluster_name: str) -> Authority:
     """The authority of nodes, as `derive_authorities` makes it."""
-    return _derive(key, cluster_name, _SALT, f"{cluster_name} authority")
+    return _derive_named_authority(key, cluster_name, _SALT, f"{cluster_name} authority")
 
 
-def _derive(key: str, cluster_name: str, salt: bytes, title: str) -> Authority:
+def _derive_named_authority(key: str, cluster_name: str, salt: bytes, title: str) -> Authority:
     if len(key) != KEY_CHARACTERS or len(key.encode()) != KEY_CHARACTERS:
         fault = Diagnostic(
             path="cluster key",
@@ -120,11 +120,13 @@ def _derive(key: str, cluster_name: str, salt: bytes, title: str) -> Authority:
         raise ConfigError([fault])
     derivation = HKDF(algorithm=hashes.SHA256(), length=32, salt=salt, info=cluster_name.encode())
     private = Ed25519PrivateKey.from_private_bytes(derivation.derive(key.encode()))
-    name = _name(title, cluster_name, "authority")
-    return Authority(certificate=_authority_certificate(name, private.public_key(), private, 1), key=private)
+    name = _build_x509_name(title, cluster_name, "authority")
+    return Authority(
+        certificate=_build_authority_certificate(name, private.public_key(), private, 1), key=private
+    )
 
 
-def succession(present: Authority, former: Authority) -> bytes:
+def cross_sign_authority(present: Authority, former: Authority) -> bytes:
     """PEM that lets a node which trusts only `former` accept certificates of `present`, when it is shown beside them.
 
     It is the certificate of `present`, signed by `former` ("new with old", RFC 4210 4.4). Both have the same name, so
@@ -132,11 +134,11 @@ def succession(present: Authority, former: Authority) -> bytes:
     then issue valid nodes for ever.
     """
     subject = present.certificate.subject
-    certificate = _authority_certificate(subject, present.key.public_key(), former.key, 2)
+    certificate = _build_authority_certificate(subject, present.key.public_key(), former.key, 2)
     return certificate.public_bytes(serialization.Encoding.PEM)
 
 
-def _authority_certificate(
+def _build_authority_certificate(
     name: x509.Name, public: Ed25519PublicKey, signer: Ed25519PrivateKey, serial: int
 ) -> x509.Certificate:
     """The certificate of the authority `name` with the key `public`, signed with the key `signer`."""
@@ -149,7 +151,7 @@ def _authority_certificate(
         .not_valid_before(NOT_BEFORE)
         .not_valid_after(NOT_AFTER)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-        .add_extension(_usage(signs_certificates=True), critical=True)
+        .add_extension(_build_key_usage(signs_certificates=True), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
         .add_extension(_authority_identifier(signer.public_key()), critical=False)
         .sign(signer, None)
@@ -177,14 +179,14 @@ def issue_leaf(
     uses = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
     certificate = (
         x509.CertificateBuilder()
-        .subject_name(_name(node_name, cluster_name, role))
+        .subject_name(_build_x509_name(node_name, cluster_name, role))
         .issuer_name(issuer)
         .public_key(public)
         .serial_number(int.from_bytes(entropy.bytes(16), "big") >> 1 or 1)
         .not_valid_before(NOT_BEFORE)
         .not_valid_after(NOT_AFTER)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .add_extension(_usage(signs_certificates=False), critical=True)
+        .add_extension(_build_key_usage(signs_certificates=False), critical=True)
         .add_extension(uses, critical=False)
         .add_extension(_alternative_names(user, addresses), critical=False)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
@@ -225,10 +227,12 @@ def write_identity(
 
 def certificate_digests(pem: bytes) -> frozenset[str]:
     """The SHA-256 of each certificate in the text, in hex. `ValueError` for a text without certificates."""
-    return frozenset(each.fingerprint(hashes.SHA256()).hex() for each in x509.load_pem_x509_certificates(pem))
+    return frozenset(
+        certificate.fingerprint(hashes.SHA256()).hex() for certificate in x509.load_pem_x509_certificates(pem)
+    )
 
 
-def _name(common: str, cluster_name: str, unit: str) -> x509.Name:
+def _build_x509_name(common: str, cluster_name: str, unit: str) -> x509.Name:
     parts = [
         (NameOID.COMMON_NAME, common),
         (NameOID.ORGANIZATION_NAME, cluster_name),
@@ -237,7 +241,7 @@ def _name(common: str, cluster_name: str, unit: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(kind, text[:_MAX_NAME_CHARACTERS] or "-") for kind, text in parts])
 
 
-def _usage(*, signs_certificates: bool) -> x509.KeyUsage:
+def _build_key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=not signs_certificates,
         key_cert_sign=signs_certificates,

@@ -40,22 +40,22 @@ class RestrictedNodeStore:
 
     def of_node(self, node: str) -> tuple[RestrictedNode, ...]:
         """The valid identities of one node."""
-        return tuple(each for each in self.all() if each.node == node)
+        return tuple(identity for identity in self.all() if identity.node == node)
 
     def is_restricted(self, node: str) -> bool:
         """True when the node has a worker's identity. Other nodes then check its reports."""
-        return any(each.node == node and each.role == "worker" for each in self._known.values())
+        return any(identity.node == node and identity.role == "worker" for identity in self._known.values())
 
     async def add(self, issued: RestrictedNode) -> None:
         """Makes the identity valid."""
-        await (await self._bucket()).create(issued.id, encode_issued(issued))
-        self._learn(issued)
+        await (await self._open_bucket()).create(issued.id, encode_issued(issued))
+        self._remember_identity(issued)
 
     async def revoke(self, identity: str) -> None:
         """Revokes the identity. Every member disconnects its node."""
-        await (await self._bucket()).delete(identity)
+        await (await self._open_bucket()).delete(identity)
         if self._known.pop(identity, None) is not None:
-            self._pass_on()
+            self._update_engine_member()
 
     async def run(self, stop: Stop) -> None:
         """Follows the identities until `stop`."""
@@ -63,27 +63,27 @@ class RestrictedNodeStore:
 
     async def _watch_table(self, stop: Stop) -> None:
         try:
-            await self._follow(await self._bucket(), stop)
+            await self._follow_bucket(await self._open_bucket(), stop)
         except Refused as error:  # a gateway of an earlier version refuses this
             raise CoordinationError(str(error)) from error
 
-    async def _bucket(self) -> Bucket:
+    async def _open_bucket(self) -> Bucket:
         return await self._link.bucket(BUCKET)
 
-    async def _follow(self, bucket: Bucket, stop: Stop) -> None:
+    async def _follow_bucket(self, bucket: Bucket, stop: Stop) -> None:
         fresh: dict[str, RestrictedNode] | None = {}
         async for change in bucket.watch(stop):
             if isinstance(change, CaughtUp):
                 if fresh is not None:
                     self._known, fresh = fresh, None
                 self.is_caught_up = True
-                self._pass_on()
+                self._update_engine_member()
             elif isinstance(change, BucketEntry):
-                self._take(change, fresh)
+                self._apply_entry(change, fresh)
             elif fresh is None and self._known.pop(change.key, None) is not None:
-                self._pass_on()
+                self._update_engine_member()
 
-    def _take(self, entry: BucketEntry, fresh: dict[str, RestrictedNode] | None) -> None:
+    def _apply_entry(self, entry: BucketEntry, fresh: dict[str, RestrictedNode] | None) -> None:
         try:
             issued = decode_issued(entry.key, entry.value)
         except PeerError as error:
@@ -92,14 +92,14 @@ class RestrictedNodeStore:
         if fresh is not None:
             fresh[issued.id] = issued
         else:
-            self._learn(issued)
+            self._remember_identity(issued)
 
-    def _learn(self, issued: RestrictedNode) -> None:
+    def _remember_identity(self, issued: RestrictedNode) -> None:
         if self._known.get(issued.id) != issued:
             self._known[issued.id] = issued
-            self._pass_on()
+            self._update_engine_member()
 
-    def _pass_on(self) -> None:
+    def _update_engine_member(self) -> None:
         try:
             self._admit(self.all())
         except StoreError as error:

@@ -35,7 +35,7 @@ class RestrictedNode:
     by: StoredName = ""
 
 
-def user_of(identity: str) -> str:
+def engine_user_name(identity: str) -> str:
     """The name in the certificate. The engine selects the rights of the identity by it."""
     return f"issued-{identity}.garrison"
 
@@ -52,21 +52,21 @@ def encode_issued(issued: RestrictedNode) -> bytes:
 
 def decode_issued(identity: str, text: bytes) -> RestrictedNode:
     """The identity; `PeerError` for anything else."""
-    return _checked(decode_record(text, RestrictedNode, id=identity))
+    return _validate_identity(decode_record(text, RestrictedNode, id=identity))
 
 
 def encode_view(issued: Iterable[RestrictedNode]) -> bytes:
     """All identities as one text, for this node's disk."""
-    rows = [asdict(each) for each in sorted(issued, key=lambda each: each.id)]
+    rows = [asdict(identity) for identity in sorted(issued, key=lambda identity: identity.id)]
     return json.dumps(rows, indent=1).encode() + b"\n"
 
 
 def decode_view(text: bytes) -> tuple[RestrictedNode, ...]:
     """The identities of `encode_view`; `PeerError` when the text is damaged."""
-    return tuple(map(_checked, decode(text, list[RestrictedNode])))
+    return tuple(map(_validate_identity, decode(text, list[RestrictedNode])))
 
 
-def _checked(issued: RestrictedNode) -> RestrictedNode:
+def _validate_identity(issued: RestrictedNode) -> RestrictedNode:
     if not (
         _ID.fullmatch(issued.id) and is_issuable_name(issued.node) and issued.role in ("worker", "master")
     ):

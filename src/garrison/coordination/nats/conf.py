@@ -23,7 +23,7 @@ from pathlib import Path
 
 from garrison.coordination.escape import escape
 from garrison.coordination.identity.certificates import MEMBERSHIP_NAME, SERVER_NAME, IdentityFiles
-from garrison.coordination.identity.restricted_nodes import RestrictedNode, user_of
+from garrison.coordination.identity.restricted_nodes import RestrictedNode, engine_user_name
 from garrison.core.errors import ConfigError, Diagnostic
 
 MAX_MEMBERS = 7
@@ -101,14 +101,16 @@ def check_members(members: tuple[str, ...]) -> None:
     """Raises `ConfigError` for a number of members that cannot form a useful majority."""
     count = len(members)
     if len(set(members)) != count:
-        raise ConfigError([_fault("a node is listed twice", "each member once")])
+        raise ConfigError([_make_diagnostic("a node is listed twice", "each member once")])
     if count == 2:
-        raise ConfigError([_fault("two nodes", "two cannot form a majority: list one or three")])
+        raise ConfigError([_make_diagnostic("two nodes", "two cannot form a majority: list one or three")])
     if not 1 <= count <= MAX_MEMBERS:
-        raise ConfigError([_fault(f"{count} nodes", "list one, three or five members; others need no entry")])
+        raise ConfigError(
+            [_make_diagnostic(f"{count} nodes", "list one, three or five members; others need no entry")]
+        )
 
 
-def _fault(found: str, expected: str) -> Diagnostic:
+def _make_diagnostic(found: str, expected: str) -> Diagnostic:
     return Diagnostic(path="<cluster><nodes>", line=0, found=found, expected=expected)
 
 
@@ -117,7 +119,7 @@ def replicas(members: tuple[str, ...]) -> int:
     return min(len(members) - (len(members) + 1) % 2, MAX_REPLICAS) if len(members) >= 3 else 1
 
 
-def host_port(host: str, port: int) -> str:
+def format_host_port(host: str, port: int) -> str:
     """`host:port`, an IPv6 address in brackets."""
     try:
         return f"[{host}]:{port}" if ipaddress.ip_address(host).version == 6 else f"{host}:{port}"
@@ -125,26 +127,33 @@ def host_port(host: str, port: int) -> str:
         return f"{host}:{port}"
 
 
-def engine_conf(settings: EngineSettings, files: IdentityFiles, issued: Sequence[RestrictedNode] = ()) -> str:
+def render_engine_conf(
+    settings: EngineSettings, files: IdentityFiles, issued: Sequence[RestrictedNode] = ()
+) -> str:
     """The text of the `nats-server` configuration file; `ConfigError` for members that cannot work.
 
     `issued` are the valid identities of restricted nodes. The engine refuses all others.
     """
     check_members(settings.members)
-    parts = [_general(settings), _client_port(settings, files), _accounts(issued), _store(settings)]
+    parts = [
+        _render_general(settings),
+        _render_client_port(settings, files),
+        _render_accounts(issued),
+        _render_jetstream(settings),
+    ]
     if settings.is_clustered:
-        parts.append(_routes(settings, files))
+        parts.append(_render_routes(settings, files))
     return "\n".join(parts)
 
 
-def _general(settings: EngineSettings) -> str:
+def _render_general(settings: EngineSettings) -> str:
     return f"""\
 # The cluster engine of node {escape(settings.node_name)}. Every start overwrites this file: changes here are lost.
 # There is no monitoring port on purpose; `garrison` shows the engine's state.
 
-server_name: {_text(escape(settings.node_name))}
-pid_file: {_text(settings.pid_path)}
-log_file: {_text(settings.log_path)}
+server_name: {_quote_value(escape(settings.node_name))}
+pid_file: {_quote_value(settings.pid_path)}
+log_file: {_quote_value(settings.log_path)}
 logfile_size_limit: {LOG_SIZE_BYTES}
 logfile_max_num: {LOG_FILES}
 
@@ -156,20 +165,22 @@ write_deadline: "10s"
 """
 
 
-def _client_port(settings: EngineSettings, files: IdentityFiles) -> str:
+def _render_client_port(settings: EngineSettings, files: IdentityFiles) -> str:
     return f"""\
 # Nodes connect here (<port>). Both sides first show a certificate of this cluster.
-listen: {_text(host_port(settings.bind_address, settings.port))}
+listen: {_quote_value(format_host_port(settings.bind_address, settings.port))}
 tls {{
-{_tls(files, files.clients)}
+{_render_tls(files, files.clients)}
   verify_and_map: true
   handshake_first: true
 }}
 """
 
 
-def _accounts(issued: Sequence[RestrictedNode]) -> str:
-    users = "\n".join(_issued_user(each) for each in sorted(issued, key=lambda each: each.id))
+def _render_accounts(issued: Sequence[RestrictedNode]) -> str:
+    users = "\n".join(
+        _render_issued_user(identity) for identity in sorted(issued, key=lambda identity: identity.id)
+    )
     return f"""\
 # Accounts and rights. The name in the certificate selects the user.
 system_account: SYSTEM
@@ -177,9 +188,9 @@ accounts {{
   SYSTEM {{
     users: [
       {{
-        user: {_text(MEMBERSHIP_NAME)}
+        user: {_quote_value(MEMBERSHIP_NAME)}
         permissions: {{
-          publish: {{ allow: [{_text(MEMBER_LEAVES)}, {_text(MEMBERS_ASKED)}] }}
+          publish: {{ allow: [{_quote_value(MEMBER_LEAVES)}, {_quote_value(MEMBERS_ASKED)}] }}
           subscribe: {{ allow: ["_INBOX.>"] }}
         }}
       }}
@@ -187,7 +198,7 @@ accounts {{
   }}
   NODES {{
     jetstream: enabled
-    users: [ {{ user: {_text(SERVER_NAME)} }} ]
+    users: [ {{ user: {_quote_value(SERVER_NAME)} }} ]
     exports: [
       {{ service: "gate.*.*.*" }}
       {{ stream: "topic.>" }}
@@ -212,30 +223,31 @@ accounts {{
 """
 
 
-def _issued_user(issued: RestrictedNode) -> str:
+def _render_issued_user(issued: RestrictedNode) -> str:
     node = escape(issued.node)
-    heard = ", ".join(_text(f"topic.{subject}") for subject in HEARD_BY_ISSUED)
+    inbox = _quote_value(f"{inbox_subject(issued.node)}.>")
+    heard = ", ".join(_quote_value(f"topic.{subject}") for subject in HEARD_BY_ISSUED)
     return f"""\
       {{
-        user: {_text(user_of(issued.id))}
+        user: {_quote_value(engine_user_name(issued.id))}
         permissions: {{
-          publish: {{ allow: [{_text(f"gate.{node}.*.*")}] }}
-          subscribe: {{ allow: [{_text(f"node.{node}.*")}, {_text(f"{inbox_of(issued.node)}.>")}, {heard}] }}
+          publish: {{ allow: [{_quote_value(f"gate.{node}.*.*")}] }}
+          subscribe: {{ allow: [{_quote_value(f"node.{node}.*")}, {inbox}, {heard}] }}
           allow_responses: {{ max: 1, expires: "90s" }}
         }}
       }}"""
 
 
-def inbox_of(node: str) -> str:
+def inbox_subject(node: str) -> str:
     """The subject for answers to a restricted node. No other node may listen there."""
     return f"_INBOX_{escape(node)}"
 
 
-def _store(settings: EngineSettings) -> str:
+def _render_jetstream(settings: EngineSettings) -> str:
     return f"""\
 # Every acknowledged write is on disk.
 jetstream {{
-  store_dir: {_text(settings.data_folder)}
+  store_dir: {_quote_value(settings.data_folder)}
   sync_interval: always
   max_memory_store: {64 << 20}
   max_file_store: {FILE_STORE_BYTES}
@@ -244,32 +256,34 @@ jetstream {{
 """
 
 
-def _routes(settings: EngineSettings, files: IdentityFiles) -> str:
+def _render_routes(settings: EngineSettings, files: IdentityFiles) -> str:
     others = [member for member in settings.members if member != settings.own]
-    routes = "\n".join(f"    {_text('tls://' + host_port(host, settings.engine_port))}" for host in others)
+    routes = "\n".join(
+        f"    {_quote_value('tls://' + format_host_port(host, settings.engine_port))}" for host in others
+    )
     return f"""\
 # Members connect to each other here (<engine_port>); both sides are verified.
 cluster {{
-  name: {_text(escape(settings.cluster_name))}
-  listen: {_text(host_port(settings.bind_address, settings.engine_port))}
-  advertise: {_text(host_port(settings.own, settings.engine_port))}
+  name: {_quote_value(escape(settings.cluster_name))}
+  listen: {_quote_value(format_host_port(settings.bind_address, settings.engine_port))}
+  advertise: {_quote_value(format_host_port(settings.own, settings.engine_port))}
   no_advertise: true
   routes: [
 {routes}
   ]
   tls {{
-{_indent(_tls(files, files.authority))}
+{_indent(_render_tls(files, files.authority))}
     verify: true
   }}
 }}
 """
 
 
-def _tls(files: IdentityFiles, accepted: Path) -> str:
+def _render_tls(files: IdentityFiles, accepted: Path) -> str:
     return f"""\
-  cert_file: {_text(files.certificate)}
-  key_file: {_text(files.key)}
-  ca_file: {_text(accepted)}
+  cert_file: {_quote_value(files.certificate)}
+  key_file: {_quote_value(files.key)}
+  ca_file: {_quote_value(accepted)}
   timeout: {TLS_TIME_LIMIT_S}
   min_version: "1.3\""""
 
@@ -278,7 +292,7 @@ def _indent(text: str) -> str:
     return "\n".join("  " + line for line in text.splitlines())
 
 
-def _text(value: str | Path) -> str:
+def _quote_value(value: str | Path) -> str:
     """`value` as a quoted string in the engine's syntax."""
     text = str(value)
     if any(not char.isprintable() for char in text):

@@ -45,7 +45,7 @@ _DISK = re.compile(
 )
 
 
-def read_line(line: str) -> LogEvent | None:
+def parse_log_line(line: str) -> LogEvent | None:
     """The event of a line; None when it means nothing to an operator."""
     if line.startswith("nats-server: "):
         return LogEvent(kind=EngineEvent.FAILED, detail=line.removeprefix("nats-server: ")[:300])

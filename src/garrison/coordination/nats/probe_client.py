@@ -26,7 +26,7 @@ from garrison.coordination.escape import unescape
 from garrison.coordination.identity.certificates import SERVER_NAME, IdentityFiles
 from garrison.coordination.session import client_context
 from garrison.core.errors import PeerError
-from garrison.core.listener import listening_socket
+from garrison.core.listener import open_listening_socket
 from garrison.core.log import printable
 from garrison.core.rpc import Name
 
@@ -90,7 +90,7 @@ class Prober:
         try:
             with connection, self._client.wrap_socket(connection, server_hostname=SERVER_NAME) as secured:
                 with secured.makefile("rb") as lines:
-                    probe = _greeted(probe, lines.readline(MAX_GREETING_BYTES))
+                    probe = _parse_greeting(probe, lines.readline(MAX_GREETING_BYTES))
                 if with_pings and probe.node and not probe.is_stand_in:
                     return replace(probe, reach=_ping(secured))
                 return probe
@@ -101,10 +101,10 @@ class Prober:
             return replace(probe, reach=Reach.OTHER_KEY if _is_other_key(error) else Reach.OTHER_PROGRAM)
 
     @contextlib.contextmanager
-    def standing_in(self, address: str, port: int, name: str) -> Iterator[bool]:
+    def answering_probes(self, address: str, port: int, name: str) -> Iterator[bool]:
         """Answer probes at this port under `name` inside the block. Yields False when the port cannot be opened."""
         try:
-            server = _StandIn(listening_socket(address, port), self._server, name)
+            server = _StandIn(open_listening_socket(address, port), self._server, name)
         except OSError:
             yield False
             return
@@ -142,7 +142,7 @@ def _is_other_key(error: OSError) -> bool:
     return "_ALERT_" in str(error)
 
 
-def _greeted(probe: PortProbe, line: bytes) -> PortProbe:
+def _parse_greeting(probe: PortProbe, line: bytes) -> PortProbe:
     try:
         greeting = json.loads(line.removeprefix(b"INFO "))
         is_stand_in = "stand_in" in greeting

@@ -39,7 +39,7 @@ class ServerProgram:
 
     def __str__(self) -> str:
         text = f"{NAME} {self.version} ({self.path}, {self.origin})"
-        return f"{text}; {_rejection(self.unsuitable)}" if self.unsuitable else text
+        return f"{text}; {_describe_unsuitable(self.unsuitable)}" if self.unsuitable else text
 
 
 def find_server(configured: str | None = None) -> ServerProgram:
@@ -47,23 +47,25 @@ def find_server(configured: str | None = None) -> ServerProgram:
     if configured:
         if program := shutil.which(configured):
             return ServerProgram(Path(program), _read_version(Path(program)), "named by <engine_path>")
-        raise _missing(f"no program {configured}")
-    included = _programs_in([sysconfig.get_path("scripts"), str(Path(sys.executable).parent)])
+        raise _make_missing_server_error(f"no program {configured}")
+    included = _find_programs([sysconfig.get_path("scripts"), str(Path(sys.executable).parent)])
     if included and not any(distributions(name=WHEEL)):
         return ServerProgram(included[0], _read_version(included[0]), "included")
     unsuitable = []
-    for path in _programs_in(os.get_exec_path()):
+    for path in _find_programs(os.get_exec_path()):
         if path not in included:
             if _is_suitable(version := _read_version(path)):
                 return ServerProgram(path, version, "installed")
             unsuitable.append(f"{path} ({version})")
     if not included:
-        raise _missing(_rejection(tuple(unsuitable)) if unsuitable else f"no program {NAME}")
+        raise _make_missing_server_error(
+            _describe_unsuitable(tuple(unsuitable)) if unsuitable else f"no program {NAME}"
+        )
     origin = f"a third party's build from the wheel {WHEEL}"
     return ServerProgram(included[0], _read_version(included[0]), origin, tuple(unsuitable))
 
 
-def _programs_in(folders: list[str]) -> list[Path]:
+def _find_programs(folders: list[str]) -> list[Path]:
     """Relative folders do not count, because the server holds all keys and the current folder may be anybody's."""
     programs = (shutil.which(NAME, path=folder) for folder in folders if Path(folder).is_absolute())
     return list(dict.fromkeys(Path(program).resolve() for program in programs if program))
@@ -85,10 +87,10 @@ def _is_suitable(version: str) -> bool:
     return series == SERIES and patch.isdigit() and int(patch) >= MIN_PATCH
 
 
-def _rejection(unsuitable: tuple[str, ...]) -> str:
+def _describe_unsuitable(unsuitable: tuple[str, ...]) -> str:
     return f"not used, because not {SERIES}.{MIN_PATCH} or a later {SERIES}.x: {', '.join(unsuitable)}"
 
 
-def _missing(reason: str) -> ConfigError:
+def _make_missing_server_error(reason: str) -> ConfigError:
     expected = f"install {NAME} {SERIES}.x on the PATH, or name one with <engine_path>"
     return ConfigError([Diagnostic(path="<cluster><engine_path>", line=0, found=reason, expected=expected)])

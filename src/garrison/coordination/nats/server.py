@@ -26,8 +26,8 @@ from pathlib import Path
 
 from garrison.coordination.identity.certificates import IdentityFiles
 from garrison.coordination.identity.restricted_nodes import RestrictedNode, decode_view, encode_view
-from garrison.coordination.nats.conf import EngineSettings, engine_conf, host_port
-from garrison.coordination.nats.log import EngineEvent, LogEvent, read_line
+from garrison.coordination.nats.conf import EngineSettings, format_host_port, render_engine_conf
+from garrison.coordination.nats.log import EngineEvent, LogEvent, parse_log_line
 from garrison.coordination.nats.program import ServerProgram, find_server
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -35,7 +35,7 @@ from garrison.core.errors import PeerError, StoreError
 from garrison.core.files import write_atomic
 from garrison.core.limits.rate import RateLimit
 from garrison.core.log import ClusterAdapter, printable
-from garrison.core.process import die_with_parent, exit_text
+from garrison.core.process import describe_exit_code, die_with_parent
 from garrison.core.tasks import Backoff, Stop, first_of, pause, start
 
 log = ClusterAdapter("Engine", "Main")
@@ -148,23 +148,23 @@ class NatsServer:
         """
         self._prepare()
         log.info("The cluster engine is %s", self._program)
-        await end_stale(self.settings, self._clock)
-        quitting = start(self._quit_with(stop), name="engine.quit")
+        await terminate_stale_server(self.settings, self._clock)
+        quitting = start(self._quit_on_stop(stop), name="engine.quit")
         try:
             while not self._quit.is_set():
-                await self._once(self._quit)
+                await self._run_once(self._quit)
                 if not self._quit.is_set():
                     await pause(self._clock, self._backoff.next_s(), self._quit)
         finally:
             quitting.cancel()
             await asyncio.gather(quitting, return_exceptions=True)
-            await self._end_child()
-            self._become(EngineState.STOPPED)
+            await self._terminate_child()
+            self._set_state(EngineState.STOPPED)
         if not stop.is_set():
             put_data_aside(self.settings.folder, "left")
             await stop.wait()
 
-    async def _quit_with(self, stop: Stop) -> None:
+    async def _quit_on_stop(self, stop: Stop) -> None:
         await stop.wait()
         self._quit.set()
 
@@ -180,7 +180,7 @@ class NatsServer:
         self._keep_lone_data()
 
     def _write_conf(self) -> None:
-        text = engine_conf(self.settings, self._files, self._issued)
+        text = render_engine_conf(self.settings, self._files, self._issued)
         write_atomic(self.settings.conf_path, text.encode(), 0o600)
 
     def _keep_lone_data(self) -> None:
@@ -195,20 +195,20 @@ class NatsServer:
             put_data_aside(self.settings.folder, present)
         write_atomic(layout, wanted.encode())
 
-    async def _once(self, stop: Stop) -> None:
+    async def _run_once(self, stop: Stop) -> None:
         """Starts the engine and watches it until it ends or `stop`."""
-        if taken := port_taken(self.settings):
-            self._become(EngineState.PORT_TAKEN, f"{taken} is in use by another program")
+        if taken := find_port_in_use(self.settings):
+            self._set_state(EngineState.PORT_TAKEN, f"{taken} is in use by another program")
             return
         began = self._clock.monotonic()
         tail = _Tail(self.settings.log_path)
         try:
             self._process = await self._spawn()
         except OSError as error:
-            self._become(EngineState.FAILED, f"{self._program.path}: {error.strerror}")
+            self._set_state(EngineState.FAILED, f"{self._program.path}: {error.strerror}")
             return
         self.starts += 1
-        self._become(EngineState.STARTING)
+        self._set_state(EngineState.STARTING)
         ended = start(self._process.wait(), name="engine.wait")
         try:
             while not (stop.is_set() or ended.done() or self._is_to_renew()):
@@ -218,8 +218,10 @@ class NatsServer:
             ended.cancel()
             await asyncio.gather(ended, return_exceptions=True)
         if self._is_to_renew() and not stop.is_set():
-            self._become(EngineState.STOPPED, "it restarts, so that all connected nodes authenticate again")
-            await self._end_child()
+            self._set_state(
+                EngineState.STOPPED, "it restarts, so that all connected nodes authenticate again"
+            )
+            await self._terminate_child()
             self._renew_at = None
             self._backoff.reset()
             return
@@ -227,7 +229,7 @@ class NatsServer:
             return
         self._handle_lines(tail.read())
         why = self._why if self._state is EngineState.FAILED else ""
-        self._become(EngineState.FAILED, why or exit_text(self._process.returncode))
+        self._set_state(EngineState.FAILED, why or describe_exit_code(self._process.returncode))
         self._process = None
         if self._clock.monotonic() - began >= STEADY_S:
             self._backoff.reset()
@@ -253,7 +255,7 @@ class NatsServer:
 
     def _handle_lines(self, lines: list[str]) -> None:
         for line in lines:
-            if (event := read_line(line)) is not None:
+            if (event := parse_log_line(line)) is not None:
                 self._handle_event(event)
 
     def foreign_members(self) -> list[str]:
@@ -261,21 +263,25 @@ class NatsServer:
         since = self._clock.monotonic() - FOREIGN_FOR_S
         return sorted(member for member, at in self._foreign_at.items() if at > since)
 
-    def _member_at(self, address: str) -> str:
+    def _find_member_by_address(self, address: str) -> str:
         """The log has addresses only. Where members have host names, any peer may be one of them."""
         members = self.settings.members
         if address in members:
             return address
-        return "a peer" if any(":" not in each and each.strip("0123456789.") for each in members) else ""
+        return (
+            "a peer"
+            if any(":" not in member_host and member_host.strip("0123456789.") for member_host in members)
+            else ""
+        )
 
     def _handle_event(self, event: LogEvent) -> None:
         if event.kind is EngineEvent.READY:
-            self._become(EngineState.READY)
+            self._set_state(EngineState.READY)
             return
         if event.kind is EngineEvent.FAILED:
-            self._become(EngineState.FAILED, printable(event.detail, 300))
+            self._set_state(EngineState.FAILED, printable(event.detail, 300))
             return
-        if event.kind is EngineEvent.FOREIGN_KEY and (member := self._member_at(event.peer)):
+        if event.kind is EngineEvent.FOREIGN_KEY and (member := self._find_member_by_address(event.peer)):
             self._foreign_at[member] = self._clock.monotonic()
         if not self._log_limit.allows(f"{event.kind.name} {event.peer}", self._clock.monotonic()):
             return
@@ -283,16 +289,16 @@ class NatsServer:
         detail = f": {printable(event.detail, 300)}" if event.detail else ""
         log.error("%s%s%s", event.kind.value, peer, detail)
 
-    def _become(self, state: EngineState, why: str = "") -> None:
+    def _set_state(self, state: EngineState, why: str = "") -> None:
         if (state, why) == (self._state, self._why):
             return
         self._state, self._why = state, why
-        where = host_port(self.settings.bind_address, self.settings.port)
+        where = format_host_port(self.settings.bind_address, self.settings.port)
         bad = state in (EngineState.FAILED, EngineState.PORT_TAKEN)
         tell = log.error if bad else log.info
         tell("The cluster engine on %s: %s%s", where, state.value, f": {why}" if why else "")
 
-    async def _end_child(self) -> None:
+    async def _terminate_child(self) -> None:
         process = self._process
         if process is None or process.returncode is not None:
             self._process = None
@@ -353,7 +359,7 @@ def _read_issued(path: Path) -> tuple[RestrictedNode, ...]:
         return ()
 
 
-def port_taken(settings: EngineSettings) -> str | None:
+def find_port_in_use(settings: EngineSettings) -> str | None:
     """`address:port` of the first port that another program uses; None when all are free."""
     ports = [settings.port, settings.engine_port] if settings.is_clustered else [settings.port]
     family = socket.AF_INET6 if ":" in settings.bind_address else socket.AF_INET
@@ -364,13 +370,13 @@ def port_taken(settings: EngineSettings) -> str | None:
                 probe.bind((settings.bind_address, port))
             except OSError as error:
                 if error.errno == errno.EADDRINUSE:
-                    return host_port(settings.bind_address, port)
+                    return format_host_port(settings.bind_address, port)
     return None
 
 
-async def end_stale(settings: EngineSettings, clock: Clock) -> None:
+async def terminate_stale_server(settings: EngineSettings, clock: Clock) -> None:
     """Ends an engine of this home that survived its node. It ends no other process."""
-    pid = _stale_pid(settings)
+    pid = _find_stale_pid(settings)
     if pid is None:
         return
     log.warning("A stale cluster engine of this home (pid %d) is ended first", pid)
@@ -381,11 +387,11 @@ async def end_stale(settings: EngineSettings, clock: Clock) -> None:
             return
         for _ in range(int(GRACE_S / 0.1)):
             await clock.sleep(0.1)
-            if _stale_pid(settings) != pid:
+            if _find_stale_pid(settings) != pid:
                 return
 
 
-def _stale_pid(settings: EngineSettings) -> int | None:
+def _find_stale_pid(settings: EngineSettings) -> int | None:
     """The pid of a running engine with the configuration file of this home, from the pid file."""
     try:
         pid = int(settings.pid_path.read_text("ascii"))

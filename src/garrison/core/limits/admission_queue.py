@@ -52,10 +52,12 @@ class AdmissionQueue(SourceQueue[P]):
 
     def due(self, now: float, unfinished: int) -> list[P]:
         """Removes and returns the connections that are admitted now."""
-        found: list[P] = []
-        while len(self) and unfinished + len(found) < self._max_unfinished and self._tokens.allows("", now):
-            found.append(self._pop_next())
-        return found
+        admitted: list[P] = []
+        while (
+            len(self) and unfinished + len(admitted) < self._max_unfinished and self._tokens.allows("", now)
+        ):
+            admitted.append(self._pop_next())
+        return admitted
 
     def excess(self) -> P | None:
         """Removes and returns the newest connection of the busiest source when the queue is too long.

@@ -50,7 +50,7 @@ class FairScheduler(Generic[P]):
         """Counts processed events."""
         self._spent += events
 
-    def spend_step(self, messages: int, size_bytes: int) -> None:
+    def spend_messages(self, messages: int, size_bytes: int) -> None:
         """Counts the decrypted messages of a waiting peer, because they take time also if they are no events."""
         self._spent += messages + size_bytes // EVENT_BYTES
 

@@ -23,7 +23,15 @@ from garrison.config.model import HistoryBucketConfig
 from garrison.core.errors import StoreError
 from garrison.core.process import begin_child
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.segments import KINDS, Kind, Segment, current, decode_segment, lost, replaced
+from garrison.history.segments import (
+    KINDS,
+    Kind,
+    Segment,
+    current_segments,
+    decode_segment,
+    find_lost_segments,
+    find_replaced_segments,
+)
 
 TIMEOUT = timedelta(minutes=2)
 """Time for one request."""
@@ -31,7 +39,9 @@ MAX_RETRIES = 2
 
 
 @contextmanager
-def _opened(config: HistoryBucketConfig, node: str, kind: Kind) -> Iterator[tuple[S3Store, set[Segment]]]:
+def _open_bucket_folder(
+    config: HistoryBucketConfig, node: str, kind: Kind
+) -> Iterator[tuple[S3Store, set[Segment]]]:
     """Return a node's folder in the bucket, and its segments. Errors become `StoreError`."""
     named = {
         "endpoint": config.endpoint,
@@ -49,9 +59,9 @@ def _opened(config: HistoryBucketConfig, node: str, kind: Kind) -> Iterator[tupl
             retry_config={"max_retries": MAX_RETRIES},
             **options,
         )
-        paths = {each["path"] for page in store.list() for each in page}
+        paths = {stored_object["path"] for page in store.list() for stored_object in page}
         segments = (decode_segment(path.rpartition("/")[2]) for path in paths)
-        yield store, {each for each in segments if each is not None and each.path in paths}
+        yield store, {segment for segment in segments if segment is not None and segment.path in paths}
     except (BaseError, OSError, ValueError) as error:
         # The whole answer of a server can repeat the access key.
         code = str(error).partition("<Code>")[2].partition("<")[0]
@@ -62,26 +72,26 @@ def upload(logs: Path, config: HistoryBucketConfig, node: str) -> None:
     """Copy new segments to the bucket, and replace damaged segments by their copies. Raises `StoreError`."""
     for kind in KINDS:
         folder = SegmentFolder(logs, kind)
-        with _opened(config, node, kind) as (store, held):
-            for each in held & {each.sealed for each in lost(folder.segments())}:
-                folder.receive(each, bytes(store.get(each.path).bytes()))
-            wanted = set(current(folder.segments()))
-            for each in sorted(wanted - held, reverse=True):
-                if folder.verify(each):
-                    store.put(each.path, folder.path / each.path, use_multipart=False)
-                    held.add(each)
-            for each in replaced(held, wanted & held):
-                store.delete(each.path)
+        with _open_bucket_folder(config, node, kind) as (store, held):
+            for segment in held & {segment.sealed for segment in find_lost_segments(folder.segments())}:
+                folder.receive(segment, bytes(store.get(segment.path).bytes()))
+            wanted = set(current_segments(folder.segments()))
+            for segment in sorted(wanted - held, reverse=True):
+                if folder.verify(segment):
+                    store.put(segment.path, folder.path / segment.path, use_multipart=False)
+                    held.add(segment)
+            for segment in find_replaced_segments(held, wanted & held):
+                store.delete(segment.path)
 
 
 def download(logs: Path, config: HistoryBucketConfig, node: str) -> Iterator[Segment]:
     """Add the segments of `node` in the bucket to this history, and yield the new ones. Raises `StoreError`."""
     for kind in KINDS:
         folder = SegmentFolder(logs, kind)
-        with _opened(config, node, kind) as (store, held):
-            for each in folder.missing(current(held)):
-                folder.receive(each, bytes(store.get(each.path).bytes()))
-                yield each
+        with _open_bucket_folder(config, node, kind) as (store, held):
+            for segment in folder.missing(current_segments(held)):
+                folder.receive(segment, bytes(store.get(segment.path).bytes()))
+                yield segment
 
 
 if __name__ == "__main__":

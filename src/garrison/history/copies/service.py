@@ -32,9 +32,9 @@ from garrison.history.segments import (
     MAX_SEGMENT_BYTES,
     Kind,
     Segment,
-    current,
+    current_segments,
     decode_segment,
-    replaced,
+    find_replaced_segments,
 )
 
 log = logging.getLogger(__name__)
@@ -92,13 +92,13 @@ class HistoryCopies:
         self.problems: list[str] = []
 
     @handler
-    async def _list(self, request: ListSegments) -> SegmentNames:
+    async def _list_segments(self, request: ListSegments) -> SegmentNames:
         segments = await asyncio.to_thread(SegmentFolder(self._logs, request.kind).segments)
-        names = sorted(each.name for each in current(segments))
+        names = sorted(segment.name for segment in current_segments(segments))
         return SegmentNames(tuple(name for name in names if name > request.after)[:PAGE_NAMES])
 
     @handler
-    async def _read(self, request: ReadSegment) -> SegmentChunk:
+    async def _read_segment_chunk(self, request: ReadSegment) -> SegmentChunk:
         folder, segment = SegmentFolder(self._logs, request.kind), decode_segment(request.name)
 
         def read() -> SegmentChunk:
@@ -132,8 +132,8 @@ class HistoryCopies:
                     f"the copy of {node}'s history is behind: check that node and <copy_from> ({reason})"
                 )
         problems += [
-            f"the history is not copied to its bucket: check <history><s3> ({each})"
-            for each in await self._upload()
+            f"the history is not copied to its bucket: check <history><s3> ({error_message})"
+            for error_message in await self._upload()
         ]
         for problem in problems if len(problems) != len(self.problems) else ():
             log.warning("%s", problem)
@@ -143,7 +143,7 @@ class HistoryCopies:
         if self._config.bucket is None:
             return []
         segments = await asyncio.to_thread(
-            lambda: {each for kind in KINDS for each in SegmentFolder(self._logs, kind).segments()}
+            lambda: {segment for kind in KINDS for segment in SegmentFolder(self._logs, kind).segments()}
         )
         if segments == self._uploaded:
             return []
@@ -161,14 +161,16 @@ class HistoryCopies:
                 break
         else:
             raise PeerError(f"the node has more than {MAX_PAGES * PAGE_NAMES} segments")
-        wanted = await asyncio.to_thread(lambda: set(current(filter(None, map(decode_segment, names)))))
+        wanted = await asyncio.to_thread(
+            lambda: set(current_segments(filter(None, map(decode_segment, names))))
+        )
         held = set(await asyncio.to_thread(folder.segments))
-        for each in sorted(wanted - held, reverse=True):
-            if each._replace(state=GONE) not in held:
-                await asyncio.to_thread(folder.receive, each, await self._fetch(folder, each))
+        for segment in sorted(wanted - held, reverse=True):
+            if segment._replace(state=GONE) not in held:
+                await asyncio.to_thread(folder.receive, segment, await self._fetch_segment(folder, segment))
         await asyncio.to_thread(_remove_replaced, folder, wanted)
 
-    async def _fetch(self, folder: SegmentFolder, segment: Segment) -> bytes:
+    async def _fetch_segment(self, folder: SegmentFolder, segment: Segment) -> bytes:
         async def move(offset: int, length: int, timeout_s: float) -> Chunk:
             question = ReadSegment(folder.kind, segment.name, offset, length=length)
             piece = await call_node(self._link, folder.owner, question, timeout_s)
@@ -184,7 +186,7 @@ class HistoryCopies:
 def _remove_replaced(folder: SegmentFolder, wanted: set[Segment]) -> None:
     """Remove the copies that their node has merged, and the marks of segments that it no longer has."""
     held = set(folder.segments())
-    marks = [each for each in held if each.state == GONE and each.sealed not in wanted]
+    marks = [segment for segment in held if segment.state == GONE and segment.sealed not in wanted]
     with locked(folder.logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
-        for each in (*marks, *replaced(held, wanted & held)) if has_no_reader else ():
-            folder.remove(each)
+        for segment in (*marks, *find_replaced_segments(held, wanted & held)) if has_no_reader else ():
+            folder.remove(segment)

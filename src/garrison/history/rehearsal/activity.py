@@ -59,14 +59,16 @@ class ActivityCounts:
         agent, location, program, decoder, has_fields, rule, slot, events, first_at, last_at = row
         seen = 1 << (SLOTS - 1 - (slot or 0)), events, last_at
         if agent is not None:
-            self._habit(self._sources, self._source(agent, printable(location)), MAX_SOURCES).add(*seen)
+            self._get_or_add_habit(self._sources, self._source(agent, printable(location)), MAX_SOURCES).add(
+                *seen
+            )
             return events, first_at
         if program is not None:
             key = printable(program), printable(decoder)
             self._decoders.add(key[1])
-            self._habit(self._programs, key, MAX_PROGRAMS).add(*seen)
+            self._get_or_add_habit(self._programs, key, MAX_PROGRAMS).add(*seen)
             if has_fields and decoder:
-                self._habit(self._with_fields, key, MAX_PROGRAMS).add(*seen)
+                self._get_or_add_habit(self._with_fields, key, MAX_PROGRAMS).add(*seen)
         elif rule is not None:
             self._matched.add(rule)
         return 0, first_at
@@ -80,7 +82,7 @@ class ActivityCounts:
                 self._sources.setdefault((agent, location), Habit())
         return agent, location
 
-    def _habit(self, habits: _Habits, key: tuple[str, str], limit: int) -> Habit:
+    def _get_or_add_habit(self, habits: _Habits, key: tuple[str, str], limit: int) -> Habit:
         if key not in habits and len(habits) >= limit:
             self.is_cut = True
             return Habit()
@@ -89,23 +91,23 @@ class ActivityCounts:
     def report(self, program: Program) -> NodeActivity:
         """Return the counts, with the rule tree of the node's `program`."""
         return NodeActivity(
-            sources=_activities(self._sources),
-            programs=_activities(self._programs),
-            with_fields=_activities(self._with_fields),
+            sources=_to_activities(self._sources),
+            programs=_to_activities(self._programs),
+            with_fields=_to_activities(self._with_fields),
             matched=frozenset(self._matched),
             decoders=frozenset(self._decoders),
             positions=rule_positions(program),
         )
 
 
-def _activities(habits: _Habits) -> tuple[Activity, ...]:
+def _to_activities(habits: _Habits) -> tuple[Activity, ...]:
     return tuple(
         Activity(
             owner=owner,
             name=name,
-            slots=each.slots.to_bytes(SLOTS // 8),
-            events=each.events,
-            last_at=each.last_at,
+            slots=habit.slots.to_bytes(SLOTS // 8),
+            events=habit.events,
+            last_at=habit.last_at,
         )
-        for (owner, name), each in habits.items()
+        for (owner, name), habit in habits.items()
     )

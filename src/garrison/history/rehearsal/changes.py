@@ -84,11 +84,11 @@ class RehearsalResult(JobValue, frozen=True, kw_only=True, tag="rehearsal"):
     def over_limit(self, max_alerts_per_day: int) -> list[RuleChange]:
         """Return the rules that raise more alerts than before, and more than the limit, on at least one day."""
         return [
-            each
-            for each in self.rules
+            change
+            for change in self.rules
             if any(
                 after > max(before, max_alerts_per_day)
-                for before, after in zip(each.before, each.after, strict=True)
+                for before, after in zip(change.before, change.after, strict=True)
             )
         ]
 
@@ -98,7 +98,7 @@ def merge_changes(reports: Sequence[NodeChanges], period: ReplayPeriod) -> Rehea
     by_rule: dict[int, list[NodeRuleCounts]] = defaultdict(list)
     for counts in chain.from_iterable(report.rules for report in reports):
         by_rule[counts.rule.id].append(counts)
-    rules = [_rule_change(parts, period.days) for parts in by_rule.values()]
+    rules = [_merge_rule_change(parts, period.days) for parts in by_rule.values()]
     kinds = get_args(ChangeKind)
     rules.sort(key=lambda each: (kinds.index(each.change), -each.gained - each.lost, each.rule.id))
     return RehearsalResult(
@@ -108,15 +108,15 @@ def merge_changes(reports: Sequence[NodeChanges], period: ReplayPeriod) -> Rehea
     )
 
 
-def _rule_change(parts: Sequence[NodeRuleCounts], days: range) -> RuleChange:
+def _merge_rule_change(parts: Sequence[NodeRuleCounts], days: range) -> RuleChange:
     before = tuple(sum(part.before.get(day, 0) for part in parts) for day in days)
     after = tuple(sum(part.after.get(day, 0) for part in parts) for day in days)
     gained, matches = sum(part.gained for part in parts), sum(part.matches for part in parts)
-    change = _kind(parts[0].rule, sum(before), sum(after), gained, matches)
+    change = _classify_change(parts[0].rule, sum(before), sum(after), gained, matches)
     kinds = {"never": ["missed"], "less": ["lost", "gained", "level"]}.get(
         change, ["gained", "lost", "level"]
     )
-    groups = ([each for each in part.samples if each.kind == kind] for kind in kinds for part in parts)
+    groups = ([sample for sample in part.samples if sample.kind == kind] for kind in kinds for part in parts)
     return RuleChange(
         rule=parts[0].rule,
         change=change,
@@ -129,7 +129,7 @@ def _rule_change(parts: Sequence[NodeRuleCounts], days: range) -> RuleChange:
     )
 
 
-def _kind(rule: ComparedRule, before: int, after: int, gained: int, matches: int) -> ChangeKind:
+def _classify_change(rule: ComparedRule, before: int, after: int, gained: int, matches: int) -> ChangeKind:
     if after > before:
         return "more" if before else "first"
     if after < before:

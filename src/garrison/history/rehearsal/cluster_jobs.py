@@ -28,9 +28,9 @@ from garrison.history.rehearsal.rpc import (
     SendOrderChunk,
     ShowJob,
     StartJob,
-    pieces_of,
+    split_into_chunks,
 )
-from garrison.history.rehearsal.status import failed, final_status, running_status
+from garrison.history.rehearsal.status import final_status, make_failed_progress, running_status
 from garrison.registry.model import Agent
 
 log = logging.getLogger(__name__)
@@ -75,23 +75,23 @@ class ClusterJobs:
             started_by=question.asked_by,
             nodes=tuple(self._nodes()),
         )
-        order = JobOrder(header=header, task=request.task, agents=self._members(request.group))
-        pieces = await asyncio.to_thread(pieces_of, order)
+        order = JobOrder(header=header, task=request.task, agents=self._list_group_agent_ids(request.group))
+        pieces = await asyncio.to_thread(split_into_chunks, order)
         job = self._own.begin(order)
         log.info("%s started job %s (%s).", printable(question.asked_by), header.id, kind)
         async with job.lock:
-            sent = await gather_answers({node: self._send(node, pieces) for node in header.nodes[1:]})
-            job.nodes |= {node: failed(str(error)) for node, error in sent.failures.items()}
+            sent = await gather_answers({node: self._send_job(node, pieces) for node in header.nodes[1:]})
+            job.nodes |= {node: make_failed_progress(str(error)) for node, error in sent.failures.items()}
         return header
 
-    def _members(self, group: str) -> tuple[str, ...] | None:
+    def _list_group_agent_ids(self, group: str) -> tuple[str, ...] | None:
         if not group:
             return None
         if members := tuple(agent.id for agent in self._agents() if group in agent.groups):
             return members
         raise Refused(f"No agent is in the group '{printable(group)}'", 1000)
 
-    async def _send(self, node: str, pieces: Sequence[JobChunk]) -> None:
+    async def _send_job(self, node: str, pieces: Sequence[JobChunk]) -> None:
         upload, order = pieces[0].upload, b"".join(piece.data for piece in pieces)
 
         async def move(offset: int, length: int, timeout_s: float) -> Chunk:
@@ -118,13 +118,13 @@ class ClusterJobs:
             job.stop.set()
         async with job.lock:
             if job.final is None:
-                nodes = await self._progress(job)
-                if not all(each.is_over for each in nodes.values()):
+                nodes = await self._poll_progress(job)
+                if not all(node_progress.is_over for node_progress in nodes.values()):
                     return running_status(job.header, nodes)
-                job.final = await self._merge(job.header, nodes)
+                job.final = await self._merge_reports(job.header, nodes)
             return job.final
 
-    async def _progress(self, job: KeptJob) -> dict[str, JobProgress]:
+    async def _poll_progress(self, job: KeptJob) -> dict[str, JobProgress]:
         """Ask the nodes that are not finished. A stop is repeated, because a node may have missed it."""
         known = dict.fromkeys(job.header.nodes, JobProgress(state="waiting")) | job.nodes
         unfinished = [node for node, progress in known.items() if not progress.is_over]
@@ -136,10 +136,10 @@ class ClusterJobs:
         job.nodes = known | answers
         for node, error in failures.items():
             if isinstance(error, Refused) or now - job.silent_since[node] >= MAX_SILENCE_S:
-                job.nodes[node] = failed(str(error))
+                job.nodes[node] = make_failed_progress(str(error))
         return job.nodes
 
-    async def _merge(self, header: JobHeader, nodes: dict[str, JobProgress]) -> JobStatus:
+    async def _merge_reports(self, header: JobHeader, nodes: dict[str, JobProgress]) -> JobStatus:
         reports, failures = await gather_answers(
             {
                 node: self._report(node, header.id, progress)
@@ -147,7 +147,7 @@ class ClusterJobs:
                 if progress.report_bytes
             }
         )
-        nodes = nodes | {node: failed(str(error)) for node, error in failures.items()}
+        nodes = nodes | {node: make_failed_progress(str(error)) for node, error in failures.items()}
         names = {"000": "manager"} | {agent.id: agent.name for agent in self._agents()}
         return await asyncio.to_thread(final_status, header, nodes, reports, names)
 

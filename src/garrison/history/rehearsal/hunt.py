@@ -64,9 +64,9 @@ class IndicatorHunt:
         """Search the next events."""
         for arrival in arrivals:
             for indicator in self._search.find(arrival.message):
-                self._count(self._counts[indicator], arrival)
+                self._count_sighting(self._counts[indicator], arrival)
 
-    def _count(self, counts: _SightingCounts, arrival: Arrival) -> None:
+    def _count_sighting(self, counts: _SightingCounts, arrival: Arrival) -> None:
         counts.first_at, counts.last_at = min(counts.first_at, arrival.at), max(counts.last_at, arrival.at)
         counts.days[int(arrival.at // DAY_S)] += 1
         agent, bracket, _ = arrival.location.partition(b")")
@@ -80,25 +80,25 @@ class IndicatorHunt:
 
     def report(self) -> HuntResult:
         """Return the sightings so far."""
-        return _result(self._counts)
+        return _build_result(self._counts)
 
 
 def merge_sightings(reports: Sequence[HuntResult]) -> HuntResult:
     """Return the sum of the nodes' reports, the most frequent indicator first."""
     merged: dict[str, _SightingCounts] = defaultdict(_SightingCounts)
-    for each in (sighting for report in reports for sighting in report.sightings):
-        counts = merged[each.indicator]
+    for node_sighting in (sighting for report in reports for sighting in report.sightings):
+        counts = merged[node_sighting.indicator]
         counts.first_at, counts.last_at = (
-            min(counts.first_at, each.first_at),
-            max(counts.last_at, each.last_at),
+            min(counts.first_at, node_sighting.first_at),
+            max(counts.last_at, node_sighting.last_at),
         )
-        counts.days.update(each.days)
-        counts.senders.update(each.senders)
-        counts.samples += each.samples
-    return _result(merged)
+        counts.days.update(node_sighting.days)
+        counts.senders.update(node_sighting.senders)
+        counts.samples += node_sighting.samples
+    return _build_result(merged)
 
 
-def _result(found: dict[str, _SightingCounts]) -> HuntResult:
+def _build_result(found: dict[str, _SightingCounts]) -> HuntResult:
     sightings = (
         Sighting(
             indicator=indicator,

@@ -55,16 +55,16 @@ def rule_positions(program: Program) -> tuple[RulePosition, ...]:
     positions = []
     for path in rule_paths(program.all_roots()):
         rule = path[-1]
-        decoder = next((each.decoded_as for each in reversed(path) if each.decoded_as), None)
-        has_alias = any(each.aliases for each in path[:-1])  # an alias above may give any field
+        decoder = next((path_rule.decoded_as for path_rule in reversed(path) if path_rule.decoded_as), None)
+        has_alias = any(path_rule.aliases for path_rule in path[:-1])  # an alias above may give any field
         given = None if has_alias else fields.get(decoder or path[0].category, frozenset())
         position = RulePosition(
-            path=tuple(each.info.id for each in path),
+            path=tuple(path_rule.info.id for path_rule in path),
             description=printable(rule.info.description),
             can_alert=rule.info.is_logged and rule.info.level > 0 and not rule.is_silent,
             is_silent=rule.is_silent,
             decoder=printable(rule.decoded_as or b""),
-            missing_field=_missing_field(rule, given),
+            missing_field=_find_missing_field(rule, given),
         )
         positions.append(position)
     return tuple(positions)
@@ -72,18 +72,18 @@ def rule_positions(program: Program) -> tuple[RulePosition, ...]:
 
 def _decoder_fields(program: Program) -> dict[str | bytes, _Fields]:
     """Return the fields that decoders can give, by the decoder's name (bytes) and by its category (text)."""
-    found: dict[str | bytes, _Fields] = dict.fromkeys((*INTERNAL_NAMES, "ossec"))
+    fields_by_decoder: dict[str | bytes, _Fields] = dict.fromkeys((*INTERNAL_NAMES, "ossec"))
     for root in program.all_decoders():
         family = (root, *root.children)
         is_open = any(node.plugin for node in family)
         given = {word.static or word.name.lower() for node in family for word in node.order}
         for key in {key for node in family for key in (node.info.name, node.category)}:
-            known = found.get(key, frozenset())
-            found[key] = None if is_open or known is None else known | given
-    return found
+            known = fields_by_decoder.get(key, frozenset())
+            fields_by_decoder[key] = None if is_open or known is None else known | given
+    return fields_by_decoder
 
 
-def _missing_field(rule: Rule, given: _Fields) -> str:
+def _find_missing_field(rule: Rule, given: _Fields) -> str:
     """Return a field that the rule needs and cannot get. A negated condition needs its field too."""
     if given is None:
         return ""
@@ -95,7 +95,7 @@ def _missing_field(rule: Rule, given: _Fields) -> str:
     return ""
 
 
-def idle_rules(
+def find_idle_rules(
     positions: Sequence[RulePosition], matched: Collection[int], decoders: Collection[str]
 ) -> tuple[IdleRules, ...]:
     """Return the blocked rules by their cause: missing fields first, then the largest groups.
@@ -118,7 +118,7 @@ def idle_rules(
     for rule, (cause, *others) in causes.items():
         if cause is not None and None not in others:
             groups[cause.path[-1], cause.description, cause.missing_field].append(rule)
-    found = (
+    idle_groups = (
         IdleRules(
             reason="field" if field else "parent",
             cause=cause,
@@ -128,4 +128,4 @@ def idle_rules(
         )
         for (cause, text, field), rules in groups.items()
     )
-    return tuple(sorted(found, key=lambda each: (each.reason, -len(each.rules), each.cause)))
+    return tuple(sorted(idle_groups, key=lambda each: (each.reason, -len(each.rules), each.cause)))

@@ -40,12 +40,12 @@ _IPV6 = re.compile(rb"(?<![0-9a-z])(?:[0-9a-f]{1,4}:|::)[0-9a-f:]{1,43}")
 
 def read_indicators(text: str, path: str) -> tuple[str, ...]:
     """Return the indicators of a list in their normal form, each once. Raises `RuleError` with every wrong line."""
-    found: dict[str, None] = {}
+    indicators: dict[str, None] = {}
     faults = []
     for number, line in enumerate(text.split("\n"), 1):
         word = _FIRST_WORD.findall(line)[0]
-        if indicator := _normal_form(word):
-            found[indicator] = None
+        if indicator := _normalize_indicator(word):
+            indicators[indicator] = None
         elif word:
             expected = (
                 "write only the host of a URL"
@@ -60,25 +60,27 @@ def read_indicators(text: str, path: str) -> tuple[str, ...]:
                     expected=expected,
                 )
             )
-    if not faults and not 0 < len(found) <= MAX_INDICATORS:
+    if not faults and not 0 < len(indicators) <= MAX_INDICATORS:
         expected = f"write 1 to {MAX_INDICATORS:,}, one on each line"
-        faults.append(Diagnostic(path=path, line=0, found=f"{len(found):,} indicators", expected=expected))
+        faults.append(
+            Diagnostic(path=path, line=0, found=f"{len(indicators):,} indicators", expected=expected)
+        )
     if faults:
         raise RuleError(faults)
-    return tuple(found)
+    return tuple(indicators)
 
 
-def _normal_form(word: str) -> str | None:
+def _normalize_indicator(word: str) -> str | None:
     word = _DEFANGED.sub(r"\1", word.lower())
     if _HASH.fullmatch(word):
         return word
-    if "%" not in word and (network := _network(word)):
+    if "%" not in word and (network := _parse_network(word)):
         return str(network.network_address if network.num_addresses == 1 else network)
     name = word.removeprefix("*").strip(".")
     return name if len(name) <= MAX_DOMAIN_BYTES and _DOMAIN.fullmatch(name) else None
 
 
-def _network(text: str) -> IPv4Network | IPv6Network | None:
+def _parse_network(text: str) -> IPv4Network | IPv6Network | None:
     try:
         return ip_network(text, strict=False)
     except ValueError:
@@ -94,7 +96,7 @@ class IndicatorSearch:
         """By IP version and mask, then by the first address."""
         texts = set()
         for indicator in indicators:
-            if network := _network(indicator):
+            if network := _parse_network(indicator):
                 self._networks[network.version, int(network.netmask)][int(network.network_address)] = (
                     indicator
                 )
@@ -111,9 +113,13 @@ class IndicatorSearch:
             return set()
         lowered = log.lower()
         texts = {lowered, _ESCAPE.sub(b" ", lowered)}
-        return {found for text in texts for found in (*self._in_words(text), *self._in_addresses(text))}
+        return {
+            indicator
+            for text in texts
+            for indicator in (*self._find_hashes_and_domains(text), *self._find_addresses(text))
+        }
 
-    def _in_words(self, text: bytes) -> Iterator[str]:
+    def _find_hashes_and_domains(self, text: bytes) -> Iterator[str]:
         words = _HASHES.findall(text)
         for name in _NAMES.findall(text):
             name = name.rstrip(b".")[-MAX_DOMAIN_BYTES - 1 :]
@@ -122,7 +128,7 @@ class IndicatorSearch:
                 name = name.partition(b".")[2]
         return (self._words[word] for word in words if word in self._words)
 
-    def _in_addresses(self, text: bytes) -> Iterator[str]:
+    def _find_addresses(self, text: bytes) -> Iterator[str]:
         for word in (*_IPV4.findall(text), *_IPV6.findall(text)) if self._networks else ():
             for spelling in (word, word.rpartition(b":")[0]):  # a colon or a port may follow an address
                 try:

@@ -23,7 +23,7 @@ from garrison.analysis.compile import compile_usable
 from garrison.analysis.event import Arrival
 from garrison.analysis.source import with_files
 from garrison.core.errors import GarrisonError, RuleError
-from garrison.core.garbage import collect_rarely, no_collection
+from garrison.core.garbage import gc_disabled, reduce_gc_frequency
 from garrison.core.process import begin_child, lower_priority_after
 from garrison.core.rpc import decode, encode
 from garrison.history.reader import HistoryReader
@@ -31,10 +31,10 @@ from garrison.history.rehearsal.activity import STATEMENT, ActivityCounts
 from garrison.history.rehearsal.changes import NodeChanges
 from garrison.history.rehearsal.hunt import HuntResult, IndicatorHunt
 from garrison.history.rehearsal.orders import HuntTask, ProcessOrder, RehearsalTask
-from garrison.history.rehearsal.replay import RulesetReplay, change_notes
+from garrison.history.rehearsal.replay import RulesetReplay, find_change_warnings
 from garrison.history.rehearsal.rpc import MAX_REPORT_BYTES, JobProgress, JobState
 from garrison.history.rehearsal.silence import NodeActivity
-from garrison.history.rehearsal.status import bounded_notes, failed
+from garrison.history.rehearsal.status import make_failed_progress, truncate_notes
 from garrison.history.segments import Kind
 from garrison.history.text import from_engine_text
 
@@ -80,23 +80,25 @@ class HistoryJob:
         task = self._given.order.task
         try:
             if isinstance(task, RehearsalTask):
-                found: object = self._rehearse(task)
+                job_result: object = self._rehearse(task)
             else:
-                found = self._hunt(task) if isinstance(task, HuntTask) else self._count_activity()
+                job_result = self._hunt(task) if isinstance(task, HuntTask) else self._count_activity()
         except RuleError as error:
-            return failed("\n".join(str(fault) for fault in error.faults if not fault.is_warning)), b""
+            return make_failed_progress(
+                "\n".join(str(fault) for fault in error.faults if not fault.is_warning)
+            ), b""
         except (GarrisonError, OSError, duckdb.Error) as error:
-            return failed(str(error)), b""
-        report = b"" if found is None else encode(found)
+            return make_failed_progress(str(error)), b""
+        report = b"" if job_result is None else encode(job_result)
         if len(report) > MAX_REPORT_BYTES:
-            return failed(
+            return make_failed_progress(
                 f"the report has more than {MAX_REPORT_BYTES:,} bytes: choose a shorter period"
             ), b""
-        return self._progress("stopped" if self._is_stopped else "done", report), report
+        return self._build_progress("stopped" if self._is_stopped else "done", report), report
 
     def _rehearse(self, task: RehearsalTask) -> NodeChanges:
         given, since = self._given, self._period.since
-        with no_collection():
+        with gc_disabled():
             replay = RulesetReplay(
                 given.ruleset,
                 with_files(given.ruleset, task.files),
@@ -104,18 +106,18 @@ class HistoryJob:
                 host_name=given.host_name.encode(),
                 memory_bytes=given.memory_bytes,
             )
-        with self._history("events", max(0.0, since - replay.warm_up_s), since) as reader:
-            for batch in self._batches(reader.arrivals(self._agents)):
+        with self._open_history("events", max(0.0, since - replay.warm_up_s), since) as reader:
+            for batch in self._split_into_batches(reader.arrivals(self._agents)):
                 replay.feed(batch)
         self._feed_events(replay.feed)
-        self._notes += [*change_notes(given.ruleset, task.files), *replay.notes()]
+        self._notes += [*find_change_warnings(given.ruleset, task.files), *replay.notes()]
         return replay.report()
 
     def _hunt(self, task: HuntTask) -> HuntResult:
         """Search the events, and before the oldest event the alerts, because a node keeps those for longer."""
         hunt = IndicatorHunt(task.indicators)
         self._feed_events(hunt.feed)
-        with self._history("alerts", self._period.since, self._first_at or self._period.until) as reader:
+        with self._open_history("alerts", self._period.since, self._first_at or self._period.until) as reader:
             if alerts := reader.count(self._agents):
                 self._total += alerts
                 self._notes.append(
@@ -128,7 +130,7 @@ class HistoryJob:
                     for row in part
                     if wanted is None or row[0] in wanted
                 )
-                self._feed(
+                self._feed_batches(
                     hunt.feed,
                     [
                         (
@@ -142,18 +144,18 @@ class HistoryJob:
     def _count_activity(self) -> NodeActivity | None:
         """Return None after a stop, because all sources would seem silent in the unread time."""
         counts = ActivityCounts(self._period)
-        with self._history("events", self._period.since, self._period.until) as reader:
+        with self._open_history("events", self._period.since, self._period.until) as reader:
             self._total = reader.count()
             for row in reader.query(STATEMENT, counts.values):
                 if self._is_stopped:
                     return None
-                self._advance(*counts.add(row))
+                self._update_progress(*counts.add(row))
         if counts.is_cut:
             self._gaps.append("There are too many senders or programs: the newest ones were not checked.")
         return counts.report(compile_usable(self._given.ruleset).program)
 
     @contextmanager
-    def _history(self, kind: Kind, since: float, until: float) -> Iterator[HistoryReader]:
+    def _open_history(self, kind: Kind, since: float, until: float) -> Iterator[HistoryReader]:
         with HistoryReader(Path(self._given.logs), kind, since, until) as reader:
             yield reader
             self._gaps += [f"not read: {fault}" for fault in reader.faults]
@@ -162,37 +164,39 @@ class HistoryJob:
                 self._gaps.append(f"not read: damaged lines in the files of the {kind}")
 
     def _feed_events(self, feed: Callable[[list[Arrival]], None]) -> None:
-        with self._history("events", self._period.since, self._period.until) as reader:
+        with self._open_history("events", self._period.since, self._period.until) as reader:
             self._total = reader.count(self._agents)
-            self._feed(feed, reader.arrivals(self._agents))
+            self._feed_batches(feed, reader.arrivals(self._agents))
 
-    def _feed(self, feed: Callable[[list[Arrival]], None], parts: Iterable[Iterable[Arrival]]) -> None:
-        for batch in self._batches(parts):
+    def _feed_batches(
+        self, feed: Callable[[list[Arrival]], None], parts: Iterable[Iterable[Arrival]]
+    ) -> None:
+        for batch in self._split_into_batches(parts):
             feed(batch)
-            self._advance(len(batch), min(each.at for each in batch))
+            self._update_progress(len(batch), min(arrival.at for arrival in batch))
 
-    def _batches(self, parts: Iterable[Iterable[Arrival]]) -> Iterator[list[Arrival]]:
+    def _split_into_batches(self, parts: Iterable[Iterable[Arrival]]) -> Iterator[list[Arrival]]:
         for part in map(iter, parts):
             while batch := list(islice(part, BATCH)):
                 if self._is_stopped:
                     return
                 yield batch
 
-    def _advance(self, events: int, first_at: float) -> None:
+    def _update_progress(self, events: int, first_at: float) -> None:
         self._events += events
         self._first_at = min(first_at, self._first_at or first_at)
         if time.monotonic() - self._told_at >= PROGRESS_EVERY_S:
             self._told_at = time.monotonic()
-            self._tell(self._progress("running"))
+            self._tell(self._build_progress("running"))
 
-    def _progress(self, state: JobState, report: bytes = b"") -> JobProgress:
+    def _build_progress(self, state: JobState, report: bytes = b"") -> JobProgress:
         return JobProgress(
             state=state,
             events=self._events,
             total=max(self._total, self._events),
             first_at=self._first_at,
             has_gaps=bool(self._gaps),
-            notes=bounded_notes(dict.fromkeys(self._gaps + self._notes)),
+            notes=truncate_notes(dict.fromkeys(self._gaps + self._notes)),
             report_bytes=len(report),
             report_sha256=hashlib.sha256(report).hexdigest() if report else "",
         )
@@ -207,7 +211,7 @@ def main() -> None:
     job = HistoryJob(decode(node.receive(), ProcessOrder), lambda progress: node.send(encode(progress)))
     signal.signal(signal.SIGTERM, lambda *_: job.stop())
     lower_priority_after(HEAD_START_S)
-    collect_rarely()
+    reduce_gc_frequency()
     progress, report = job.run()
     node.send(encode(progress))
     node.send(report)

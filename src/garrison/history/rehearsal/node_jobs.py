@@ -32,7 +32,7 @@ from garrison.history.rehearsal.rpc import (
     SendOrderChunk,
     SendRequestChunk,
 )
-from garrison.history.rehearsal.status import failed
+from garrison.history.rehearsal.status import make_failed_progress
 
 MAX_RUNNING = 2
 """Jobs that run on one node at the same time."""
@@ -112,19 +112,19 @@ class NodeJobs:
         return await asyncio.to_thread(decode_request, await self._uploads.uploaded(upload), kind)
 
     @handler
-    async def _request_piece(self, request: SendRequestChunk) -> Acknowledged:
-        return self._store(request.piece)
+    async def _receive_request_chunk(self, request: SendRequestChunk) -> Acknowledged:
+        return self._store_chunk(request.piece)
 
     @handler
-    async def _order_piece(self, request: SendOrderChunk) -> Acknowledged:
-        return self._store(request.piece)
+    async def _receive_job_chunk(self, request: SendOrderChunk) -> Acknowledged:
+        return self._store_chunk(request.piece)
 
-    def _store(self, piece: JobChunk) -> Acknowledged:
+    def _store_chunk(self, piece: JobChunk) -> Acknowledged:
         self._uploads.write(piece.upload, piece.offset, piece.data)
         return Acknowledged()
 
     @handler
-    async def run_order(self, request: RunJob) -> Acknowledged:
+    async def start_uploaded_job(self, request: RunJob) -> Acknowledged:
         """Begin the order of another node."""
         self.begin(await self.uploaded(request.upload, JobOrder))
         return Acknowledged()
@@ -159,7 +159,7 @@ class NodeJobs:
         return job.progress
 
     @handler
-    async def report_piece(self, request: ReadJobReport) -> bytes:
+    async def read_report_chunk(self, request: ReadJobReport) -> bytes:
         """Return a piece of the job's report."""
         return self.find(request.job).report[
             request.offset : request.offset + (request.length or PIECE_BYTES)
@@ -177,7 +177,11 @@ class NodeJobs:
             reason = str(error)
         finally:
             if not job.progress.is_over:
-                job.progress = replace(job.progress, state="stopped") if job.stop.is_set() else failed(reason)
+                job.progress = (
+                    replace(job.progress, state="stopped")
+                    if job.stop.is_set()
+                    else make_failed_progress(reason)
+                )
 
     async def _run_process(self, job: KeptJob, order: bytes) -> None:
         """Follow the job's process until its report. `job_process` describes its messages."""

@@ -53,9 +53,9 @@ class RulesetReplay:
         self._new = Analyzer(new, host_name=host_name, memory_bytes=memory_bytes)
         self._tracer = TracingAnalyzer(new, host_name=host_name)
         self._since = since
-        self._rules = _compared_rules(_rule_texts(old, present), _rule_texts(new, changed))
+        self._rules = _compare_rules(_rule_texts(old, present), _rule_texts(new, changed))
         self._sigma_ids = {info.id for program in (old, new) for info in program.sigma.rules.values()}
-        self._watched = _neighbors(
+        self._watched = _find_edited_neighbors(
             new, [rule.info.id for rule in new.rules if self._rules[rule.info.id].is_edited]
         )
         self._outcomes: Counter[tuple[int, _Outcome, _Outcome]] = Counter()
@@ -98,26 +98,28 @@ class RulesetReplay:
     def feed(self, arrivals: Sequence[Arrival]) -> None:
         """Analyze the next events, which are in the order of their arrival."""
         order = decoding_order(arrivals)
-        first = _decode(self._old, arrivals, order)
+        first = _decode_events(self._old, arrivals, order)
         if self._old.program.decoders is self._new.program.decoders:
-            second = [each and each.copy() for each in first]
+            second = [decoded_event and decoded_event.copy() for decoded_event in first]
         else:
-            second = _decode(self._new, arrivals, order)
-        verdicts = [self._old.apply_rules(each) if each else None for each in first]
+            second = _decode_events(self._new, arrivals, order)
+        verdicts = [
+            self._old.apply_rules(decoded_event) if decoded_event else None for decoded_event in first
+        ]
         for arrival, before, decoded in zip(arrivals, verdicts, second, strict=True):
             if before is None or decoded is None:
                 continue  # no event for any ruleset, because only the decoders of modules refuse messages
             after = self._new.apply_rules(decoded)
             if arrival.at >= self._since:
-                key = int(arrival.at // DAY_S), _outcome(before), _outcome(after)
+                key = int(arrival.at // DAY_S), _to_outcome(before), _to_outcome(after)
                 count = self._outcomes[key] = self._outcomes[key] + 1
                 if count <= MAX_SAMPLES:
-                    self._sample(arrival, before, after)
+                    self._record_sample(arrival, before, after)
 
-    def _sample(self, arrival: Arrival, before: Verdict, after: Verdict) -> None:
+    def _record_sample(self, arrival: Arrival, before: Verdict, after: Verdict) -> None:
         """Keep the event for each rule that it concerns. The reasons need the memory as it is right after the event."""
-        old, new = _outcome(before), _outcome(after)
-        wanted = _differences(old, new)
+        old, new = _to_outcome(before), _to_outcome(after)
+        wanted = _diff_outcomes(old, new)
         if after.rule is not None:
             wanted += [(rule, "missed") for rule in self._watched.get(after.rule.id, ())]
         wanted = [key for key in wanted if len(self._samples[key]) < MAX_SAMPLES]
@@ -127,7 +129,13 @@ class RulesetReplay:
         for rule, kind in wanted:
             lines = _sigma_reasons(after) if rule in self._sigma_ids else explain_rule(after, trace, rule)
             reasons = tuple(printable(line, MAX_REASON_CHARACTERS) for line in lines)
-            sample = ChangeSample(kind=kind, event=event, before=_ids(old), after=_ids(new), reasons=reasons)
+            sample = ChangeSample(
+                kind=kind,
+                event=event,
+                before=_matched_rule_ids(old),
+                after=_matched_rule_ids(new),
+                reasons=reasons,
+            )
             self._samples[rule, kind].append(sample)
             self._sample_characters += len(event.log) + sum(map(len, reasons))
 
@@ -140,11 +148,11 @@ class RulesetReplay:
             for days, outcome in ((before, old), (after, new)):
                 for rule in _alert_levels(outcome):
                     days[rule][day] += count
-            differences.update(dict.fromkeys(_differences(old, new), count))
-            matches.update(dict.fromkeys(_ids(new), count))
+            differences.update(dict.fromkeys(_diff_outcomes(old, new), count))
+            matches.update(dict.fromkeys(_matched_rule_ids(new), count))
         samples: dict[int, list[ChangeSample]] = defaultdict(list)
-        for (rule, _), found in self._samples.items():
-            samples[rule] += found
+        for (rule, _), rule_samples in self._samples.items():
+            samples[rule] += rule_samples
         return NodeChanges(
             alerts_before=sum(
                 count * is_alert for (_, old, _), count in self._outcomes.items() for _, is_alert in old
@@ -168,7 +176,7 @@ class RulesetReplay:
         )
 
 
-def change_notes(present: Source, files: Mapping[str, bytes | None]) -> Iterator[str]:
+def find_change_warnings(present: Source, files: Mapping[str, bytes | None]) -> Iterator[str]:
     """Yield warnings about changed files that do not have the effect that their author expects."""
     known = {file.path: file.text for file in (*present.decoders, *present.rules)} | dict(present.lists)
     for path, content in files.items():
@@ -184,34 +192,38 @@ _Outcome = tuple[tuple[RuleInfo, bool], ...]
 """The verdicts of the rule tree and of the Sigma rules on one event, each with True if it raises an alert."""
 
 
-def _outcome(verdict: Verdict) -> _Outcome:
+def _to_outcome(verdict: Verdict) -> _Outcome:
     own = () if verdict.rule is None else ((verdict.rule, verdict.is_alert),)
-    return own if verdict.sigma is None else own + _outcome(verdict.sigma)
+    return own if verdict.sigma is None else own + _to_outcome(verdict.sigma)
 
 
 def _sigma_reasons(verdict: Verdict) -> list[str]:
-    matches = [match for rule, _ in _outcome(verdict) for match in rule.matches]
+    matches = [match for rule, _ in _to_outcome(verdict) for match in rule.matches]
     lines = [
-        f"Sigma rule {each.id} (level {each.level}) matches: {each.title}   {each.uuid}" for each in matches
+        f"Sigma rule {sigma_match.id} (level {sigma_match.level}) matches: {sigma_match.title}   {sigma_match.uuid}"
+        for sigma_match in matches
     ]
     return lines or ["No Sigma rule matches."]
 
 
-def _levels(rule: RuleInfo) -> dict[int, int]:
+def _levels_by_rule_id(rule: RuleInfo) -> dict[int, int]:
     return {match.id: match.level for match in rule.matches} or {rule.id: rule.level}
 
 
-def _ids(outcome: _Outcome) -> tuple[int, ...]:
-    return tuple(number for rule, _ in outcome for number in _levels(rule))
+def _matched_rule_ids(outcome: _Outcome) -> tuple[int, ...]:
+    return tuple(number for rule, _ in outcome for number in _levels_by_rule_id(rule))
 
 
 def _alert_levels(outcome: _Outcome) -> dict[int, int]:
     return {
-        number: level for rule, is_alert in outcome if is_alert for number, level in _levels(rule).items()
+        number: level
+        for rule, is_alert in outcome
+        if is_alert
+        for number, level in _levels_by_rule_id(rule).items()
     }
 
 
-def _differences(before: _Outcome, after: _Outcome) -> list[tuple[int, SampleKind]]:
+def _diff_outcomes(before: _Outcome, after: _Outcome) -> list[tuple[int, SampleKind]]:
     old, new = _alert_levels(before), _alert_levels(after)
     return [
         (rule, "gained" if rule not in old else "lost" if rule not in new else "level")
@@ -220,7 +232,9 @@ def _differences(before: _Outcome, after: _Outcome) -> list[tuple[int, SampleKin
     ]
 
 
-def _decode(analyzer: Analyzer, arrivals: Sequence[Arrival], order: Sequence[int]) -> list[Decoded | None]:
+def _decode_events(
+    analyzer: Analyzer, arrivals: Sequence[Arrival], order: Sequence[int]
+) -> list[Decoded | None]:
     decoded: list[Decoded | None] = [None] * len(arrivals)
     for place in order:
         decoded[place] = analyzer.decode(arrivals[place])
@@ -244,7 +258,7 @@ def _rule_texts(program: Program, source: Source) -> dict[int, _WrittenRule]:
     return {rule.info.id: rule for rule in rules}
 
 
-def _compared_rules(old: dict[int, _WrittenRule], new: dict[int, _WrittenRule]) -> dict[int, ComparedRule]:
+def _compare_rules(old: dict[int, _WrittenRule], new: dict[int, _WrittenRule]) -> dict[int, ComparedRule]:
     return {
         number: ComparedRule(
             id=number,
@@ -257,7 +271,7 @@ def _compared_rules(old: dict[int, _WrittenRule], new: dict[int, _WrittenRule]) 
     }
 
 
-def _neighbors(program: Program, edited: Sequence[int]) -> dict[int, set[int]]:
+def _find_edited_neighbors(program: Program, edited: Sequence[int]) -> dict[int, set[int]]:
     """Map each rule to the edited rules whose parent it is or lies below: its events came close to these rules."""
     watched = set(edited[:MAX_WATCHED])
     paths = [[rule.info.id for rule in path] for path in rule_paths(program.all_roots())]
@@ -265,8 +279,8 @@ def _neighbors(program: Program, edited: Sequence[int]) -> dict[int, set[int]]:
     for path in paths:
         if path[-1] in watched and len(path) > 2:  # every event comes close to the child of a root
             children[path[-2]].add(path[-1])
-    found: dict[int, set[int]] = defaultdict(set)
+    edited_by_rule: dict[int, set[int]] = defaultdict(set)
     for path in paths:
         for parent in children.keys() & path:
-            found[path[-1]] |= children[parent].difference(path)
-    return found
+            edited_by_rule[path[-1]] |= children[parent].difference(path)
+    return edited_by_rule

@@ -151,7 +151,7 @@ class ReadJobReport(ChunkRequest[bytes], frozen=True):
     offset: Amount
 
 
-def pieces_of(value: JobRequest | JobOrder) -> list[JobChunk]:
+def split_into_chunks(value: JobRequest | JobOrder) -> list[JobChunk]:
     """Return the pieces of a value; its digest names the upload. `Refused` if it is too large."""
     data = encode(value)
     if len(data) > MAX_ORDER_BYTES:

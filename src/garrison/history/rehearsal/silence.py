@@ -19,7 +19,7 @@ from typing import Annotated, Literal, TypeVar
 
 from msgspec import Meta
 
-from garrison.history.rehearsal.idle_rules import IdleRules, RulePosition, idle_rules
+from garrison.history.rehearsal.idle_rules import IdleRules, RulePosition, find_idle_rules
 from garrison.history.rehearsal.period import Amount, JobValue, Moment, ReplayPeriod
 
 SLOTS = 720
@@ -130,8 +130,8 @@ def find_silence(
     `agents` maps the ids of all agents to their names; the silence of a removed agent is no finding.
     """
     rows = [row for report in reports for row in report.sources if not row.owner or row.owner in agents]
-    habits = _joined(rows, _names)
-    habits |= _joined((row for row in rows if row.owner), lambda row: (row.owner, ""))
+    habits = _merge_habits(rows, _owner_and_name)
+    habits |= _merge_habits((row for row in rows if row.owner), lambda row: (row.owner, ""))
     silent = {key: habit for key, habit in habits.items() if habit.is_silent(period, period.until)}
     sources = (
         SilentSource(
@@ -151,23 +151,25 @@ def find_silence(
     return SilenceResult(
         watched=sum(habit.slots.bit_count() >= MIN_ACTIVE_SLOTS for habit in habits.values()),
         sources=tuple(sorted(sources, key=lambda each: -each.last_at)),
-        decoders=_stopped_decoders(reports, period),
-        rules=idle_rules(reports[0].positions, matched, decoders),
+        decoders=_find_stopped_decoders(reports, period),
+        rules=find_idle_rules(reports[0].positions, matched, decoders),
     )
 
 
-def _joined(rows: Iterable[Activity], key: Callable[[Activity], Key]) -> dict[Key, Habit]:
+def _merge_habits(rows: Iterable[Activity], key: Callable[[Activity], Key]) -> dict[Key, Habit]:
     habits: dict[Key, Habit] = defaultdict(Habit)
     for row in rows:
         habits[key(row)].add(int.from_bytes(row.slots), row.events, row.last_at)
     return dict(habits)
 
 
-def _stopped_decoders(reports: Sequence[NodeActivity], period: ReplayPeriod) -> tuple[StoppedDecoder, ...]:
+def _find_stopped_decoders(
+    reports: Sequence[NodeActivity], period: ReplayPeriod
+) -> tuple[StoppedDecoder, ...]:
     """Return the decoders that were already silent when their program last logged a line that they did not read."""
-    lines = _joined((row for report in reports for row in report.programs), _names)
-    fields = _joined((row for report in reports for row in report.with_fields), _names)
-    found = (
+    lines = _merge_habits((row for report in reports for row in report.programs), _owner_and_name)
+    fields = _merge_habits((row for report in reports for row in report.with_fields), _owner_and_name)
+    stopped_decoders = (
         StoppedDecoder(
             loss="lines" if habits is lines else "fields",
             decoder=decoder,
@@ -181,8 +183,8 @@ def _stopped_decoders(reports: Sequence[NodeActivity], period: ReplayPeriod) -> 
         if (rest := lines.get((program, "" if habits is lines else decoder)))
         and habit.is_silent(period, rest.last_at)
     )
-    return tuple(sorted(found, key=lambda each: -each.last_at))
+    return tuple(sorted(stopped_decoders, key=lambda each: -each.last_at))
 
 
-def _names(row: Activity) -> tuple[str, str]:
+def _owner_and_name(row: Activity) -> tuple[str, str]:
     return row.owner, row.name

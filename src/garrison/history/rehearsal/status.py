@@ -19,7 +19,7 @@ from garrison.history.rehearsal.silence import NodeActivity, find_silence
 _REPORTS: dict[str, type[object]] = {"rehearsal": NodeChanges, "hunt": HuntResult, "quiet": NodeActivity}
 
 
-def bounded_notes(lines: Iterable[str]) -> tuple[str, ...]:
+def truncate_notes(lines: Iterable[str]) -> tuple[str, ...]:
     """Return printable lines within the limits of `JobProgress.notes`."""
     notes = [printable(line, None)[:MAX_NOTE_CHARACTERS] for line in lines]
     if len(notes) > MAX_NOTES:
@@ -27,14 +27,17 @@ def bounded_notes(lines: Iterable[str]) -> tuple[str, ...]:
     return tuple(notes)
 
 
-def failed(reason: str) -> JobProgress:
+def make_failed_progress(reason: str) -> JobProgress:
     """Return the progress of a node that gives no report. Each line of the reason is a note."""
-    return JobProgress(state="failed", notes=bounded_notes(reason.splitlines()))
+    return JobProgress(state="failed", notes=truncate_notes(reason.splitlines()))
 
 
 def running_status(header: JobHeader, nodes: Mapping[str, JobProgress]) -> JobStatus:
     """Return the status without a result."""
-    events, total = sum(each.events for each in nodes.values()), sum(each.total for each in nodes.values())
+    events, total = (
+        sum(node_progress.events for node_progress in nodes.values()),
+        sum(node_progress.total for node_progress in nodes.values()),
+    )
     return JobStatus(job=header, state="running", events=events, total=total, nodes=dict(nodes))
 
 
@@ -48,25 +51,27 @@ def final_status(
 
     `agents` maps the ids of all agents to their names.
     """
-    nodes, found = dict(nodes), []
+    nodes, decoded_reports = dict(nodes), []
     for node, report in reports.items():
         try:
-            found.append(decode(report, _REPORTS[header.kind]))
+            decoded_reports.append(decode(report, _REPORTS[header.kind]))
         except PeerError as error:
-            nodes[node] = failed(f"its report is invalid: {error.reason}")
+            nodes[node] = make_failed_progress(f"its report is invalid: {error.reason}")
     status = running_status(header, nodes)
-    if status.events and found:
-        status = replace(status, result=_merged(header, found, agents))
+    if status.events and decoded_reports:
+        status = replace(status, result=_merge_reports(header, decoded_reports, agents))
     if isinstance(status.result, RehearsalResult) and header.max_alerts_per_day is not None:
         loud = status.result.over_limit(header.max_alerts_per_day)
-        status = replace(status, over_limit=tuple(each.rule.id for each in loud))
-    if any(each.state == "stopped" for each in nodes.values()):
+        status = replace(status, over_limit=tuple(change.rule.id for change in loud))
+    if any(node_progress.state == "stopped" for node_progress in nodes.values()):
         return replace(status, state="stopped")
-    is_whole = len(found) == len(nodes) and not any(each.has_gaps for each in nodes.values())
-    return replace(status, state="done" if is_whole else "partial" if found else "failed")
+    is_whole = len(decoded_reports) == len(nodes) and not any(
+        node_progress.has_gaps for node_progress in nodes.values()
+    )
+    return replace(status, state="done" if is_whole else "partial" if decoded_reports else "failed")
 
 
-def _merged(header: JobHeader, reports: list[Any], agents: Mapping[str, str]) -> JobResult:
+def _merge_reports(header: JobHeader, reports: list[Any], agents: Mapping[str, str]) -> JobResult:
     if header.kind == "rehearsal":
         return merge_changes(reports, header.period)
     return merge_sightings(reports) if header.kind == "hunt" else find_silence(reports, header.period, agents)

@@ -105,10 +105,10 @@ class AlertStream:
         """
         if len(self._listeners) >= MAX_LISTENERS:
             raise Refused("too many live views of alerts at this node: use another node", TOO_MANY)
-        listener = StreamListener(min_level, self._clock, self._forget)
+        listener = StreamListener(min_level, self._clock, self._remove_listener)
         listener.is_over = self._is_over
         self._listeners.add(listener)
-        self._listeners_changed()
+        self._on_listeners_changed()
         return listener
 
     @property
@@ -116,15 +116,15 @@ class AlertStream:
         """Return the number of listeners at this node."""
         return len(self._listeners)
 
-    def _forget(self, listener: StreamListener) -> None:
+    def _remove_listener(self, listener: StreamListener) -> None:
         if listener in self._listeners:
             self._listeners.remove(listener)
-            self._listeners_changed()
+            self._on_listeners_changed()
 
-    def _local_level(self) -> int | None:
-        return min((each.min_level for each in self._listeners), default=None)
+    def _lowest_local_level(self) -> int | None:
+        return min((listener.min_level for listener in self._listeners), default=None)
 
-    def _listeners_changed(self) -> None:
+    def _on_listeners_changed(self) -> None:
         news, self._interest_changed = self._interest_changed, Stop()
         news.set()
         self._update_tap()
@@ -143,7 +143,7 @@ class AlertStream:
                 keep_running(self._clock, duty, stop, name=f"alert stream: {name}"), name=name
             )
         while await pause(self._clock, POLL_INTERVAL_S, stop):
-            self._forget_silent()
+            self._remove_silent_listeners()
             self._update_tap()
         self._is_over = True
         for listener in self._listeners:
@@ -152,18 +152,20 @@ class AlertStream:
         self._set_tap(None)
         await self._task_set.end()
 
-    def _forget_silent(self) -> None:
+    def _remove_silent_listeners(self) -> None:
         """Remove listeners whose connection was lost without notice."""
         now = self._clock.monotonic()
-        for listener in [each for each in self._listeners if now - each.asked_at > SILENCE_LIMIT_S]:
-            self._forget(listener)
+        for listener in [
+            candidate for candidate in self._listeners if now - candidate.asked_at > SILENCE_LIMIT_S
+        ]:
+            self._remove_listener(listener)
 
     def _update_tap(self) -> None:
         """Set the alert tap to the lowest level that any listener requests."""
         now = self._clock.monotonic()
         self._wanted = {node: request for node, request in self._wanted.items() if request[1] > now}
         levels = [level for level, _ in self._wanted.values()]
-        if (own := self._local_level()) is not None:
+        if (own := self._lowest_local_level()) is not None:
             levels.append(own)
         wanted = min(levels, default=None)
         if wanted != self._tap_level and not self._is_over:
@@ -177,7 +179,7 @@ class AlertStream:
         listeners."""
         was_wanted = False
         while not stop.is_set():
-            news, level = self._interest_changed, self._local_level()
+            news, level = self._interest_changed, self._lowest_local_level()
             if level is not None or was_wanted:
                 try:
                     await self._link.publish(WANTED, encode_live(ListenRequest(self._link.node_name, level)))
@@ -187,7 +189,7 @@ class AlertStream:
             await pause(self._clock, INTEREST_EVERY_S, news)
 
     async def _receive_requests(self, stop: Stop) -> None:
-        await self._follow(WANTED, stop, self._receive_interest)
+        await self._follow_subject(WANTED, stop, self._receive_interest)
 
     def _receive_interest(self, subject: str, data: bytes) -> None:
         interest = decode_interest(data)
@@ -204,27 +206,27 @@ class AlertStream:
 
     def publish(self, batch: AlertBatch) -> None:
         """Deliver a batch of this node's alerts. Other nodes miss it if the previous one is still being sent."""
-        self._deliver(self._link.node_name, batch)
+        self._deliver_to_listeners(self._link.node_name, batch)
         if self._wanted and (self._publishing is None or self._publishing.done()):
-            self._publishing = self._task_set.start(self._publish(batch), name="publish")
+            self._publishing = self._task_set.start(self._publish_to_cluster(batch), name="publish")
 
-    async def _publish(self, batch: AlertBatch) -> None:
+    async def _publish_to_cluster(self, batch: AlertBatch) -> None:
         try:
             await self._link.publish(f"{ALERTS}.{escape(self._link.node_name)}", encode_live(batch))
         except CoordinationError as error:
             log.debug("Alerts were not published: %s", error)
 
-    def _deliver(self, node: str, batch: AlertBatch) -> None:
+    def _deliver_to_listeners(self, node: str, batch: AlertBatch) -> None:
         alerts = alerts_of(node, batch)
         for listener in self._listeners:
-            wanted = [each for each in alerts if level_of(each.alert) >= listener.min_level]
+            wanted = [live_alert for live_alert in alerts if level_of(live_alert.alert) >= listener.min_level]
             listener.buffer.take(node, batch, wanted)
             listener.notify()
 
     def _receive_alerts(self, subject: str, data: bytes) -> None:
         node = unescape(subject.rpartition(".")[2])
         if node != self._link.node_name:
-            self._deliver(node, decode_batch(data))
+            self._deliver_to_listeners(node, decode_batch(data))
 
     async def _follow_alerts(self, stop: Stop) -> None:
         """Receive the alerts of other nodes while there are local listeners."""
@@ -234,14 +236,14 @@ class AlertStream:
                 continue
             until = Stop()
             following = self._task_set.start(
-                self._follow(f"{ALERTS}.*", until, self._receive_alerts), name="follow"
+                self._follow_subject(f"{ALERTS}.*", until, self._receive_alerts), name="follow"
             )
             while self._listeners and not stop.is_set():
                 await pause(self._clock, POLL_INTERVAL_S, stop)
             until.set()
             await asyncio.wait({following})
 
-    async def _follow(self, subject: str, stop: Stop, take: Callable[[str, bytes], None]) -> None:
+    async def _follow_subject(self, subject: str, stop: Stop, take: Callable[[str, bytes], None]) -> None:
         while not stop.is_set():
             try:
                 async for source, data in self._link.subscribe(subject, stop):

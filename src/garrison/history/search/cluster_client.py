@@ -14,7 +14,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import CoordinationError, Refused
 from garrison.core.times import time_text
 from garrison.history.search import merge
-from garrison.history.search.hints import doubtful_fields, field_hint, probe_for, text_hints
+from garrison.history.search.hints import build_field_probe, field_hint, find_absent_fields, text_hints
 from garrison.history.search.merge import MergedAlert
 from garrison.history.search.messages import (
     AlertFilter,
@@ -72,7 +72,7 @@ def deletions_of(nodes: Iterable[NodeInfo]) -> list[Deletion]:
     ]
 
 
-def down_text(name: str, history_since: float, left_at: float) -> str:
+def describe_down_node(name: str, history_since: float, left_at: float) -> str:
     """Return the sentence about a node that is down. Times are seconds since 1970, or 0 when unknown."""
     since = f" since {time_text(left_at * 1000)}" if left_at else ""
     span = f" from {time_text(history_since * 1000)} on" if history_since else ""
@@ -105,7 +105,7 @@ class ClusterSearch:
 
     def faults(self) -> list[str]:
         """Return one sentence for each node of which records are missing."""
-        return [f"{node}: {each.fault}" for node, each in self.outcomes.items() if each.fault]
+        return [f"{node}: {outcome.fault}" for node, outcome in self.outcomes.items() if outcome.fault]
 
     async def ask(self, node: str, request: SearchRequest, kind: type[T], holder: str = "") -> T:
         """Return the reply about the records of `node`, from that node or from the holder of its copy."""
@@ -120,29 +120,33 @@ class ClusterSearch:
     async def gather(self, request: SearchRequest, kind: type[Counted]) -> dict[str, Counted]:
         """Ask all nodes at once, and return their replies. Raises a node's error when no node replies."""
         gathered = await gather_answers({node: self.ask(node, request, kind) for node in self._asked})
-        found, failures = gathered.answers, gathered.failures
+        replies, failures = gathered.answers, gathered.failures
         silent = {
-            node: f"the node did not answer: {each}"
-            for node, each in failures.items()
-            if isinstance(each, CoordinationError)
+            node: f"the node did not answer: {failure}"
+            for node, failure in failures.items()
+            if isinstance(failure, CoordinationError)
         }
-        faults = {node: _failure_text(error) for node, error in failures.items()} | silent | self._missing
+        faults = {node: _describe_failure(error) for node, error in failures.items()} | silent | self._missing
         for node in (*silent, *self._missing):
-            asked = {each: self.ask(node, request, kind, each) for each in self._live if each not in failures}
+            asked = {
+                live_node: self.ask(node, request, kind, live_node)
+                for live_node in self._live
+                if live_node not in failures
+            }
             copies = (await gather_answers(asked)).answers
             until_ms, holder = max(
-                ((each.copied_until_ms, name) for name, each in copies.items()), default=(0, "")
+                ((copy_reply.copied_until_ms, name) for name, copy_reply in copies.items()), default=(0, "")
             )
             if until_ms:
-                found[node], self._holders[node] = copies[holder], holder
+                replies[node], self._holders[node] = copies[holder], holder
                 faults[node] += f"; its records until {time_text(until_ms)} come from the copy at {holder}"
-        if failures and not found:
+        if failures and not replies:
             raise next(iter(failures.values()))
         self.outcomes = {node: NodeOutcome(fault=fault) for node, fault in faults.items()}
-        for node, each in found.items():
-            texts = [faults.get(node), *_faults_of(each, request.filter)]
-            self.outcomes[node] = NodeOutcome(each.matched, each.damaged, "; ".join(filter(None, texts)))
-        return found
+        for node, reply in replies.items():
+            texts = [faults.get(node), *_list_reply_errors(reply, request.filter)]
+            self.outcomes[node] = NodeOutcome(reply.matched, reply.damaged, "; ".join(filter(None, texts)))
+        return replies
 
     async def hints(
         self, wanted: AlertFilter, by: Sequence[str] = (), records: Sequence[Any] = ()
@@ -153,8 +157,8 @@ class ClusterSearch:
         """
         matched = sum(outcome.matched for outcome in self.outcomes.values())
         hints = [] if matched else text_hints(wanted.text)
-        for field in doubtful_fields(wanted, by, records, matched):
-            probe = probe_for(wanted, field)
+        for field in find_absent_fields(wanted, by, records, matched):
+            probe = build_field_probe(wanted, field)
             gathered = await gather_answers(
                 {node: self.ask(node, probe, FoundAlerts) for node in {*self._asked, *self._holders}}
             )
@@ -182,35 +186,35 @@ class ClusterSearch:
         The page is cut where lines are still missing, and that node's outcome says so.
         """
         request = FindAlerts(filter=wanted, want=offset + limit, has_lines=not offset)
-        found = await self.gather(request, FoundAlerts)
-        page = merge.merged_page(found, offset, limit)
+        replies = await self.gather(request, FoundAlerts)
+        page = merge.merge_page(replies, offset, limit)
         for _ in range(MAX_ROUNDS):
             lacking = merge.hits_without_line(page)
             again = {
-                node: self.ask(node, _request_for(hits, wanted), FoundAlerts)
+                node: self.ask(node, _build_lines_request(hits, wanted), FoundAlerts)
                 for node, hits in lacking.items()
             }
             page = merge.with_lines(page, (await gather_answers(again)).answers)
-        if len(shown := merge.before_gap(page)) < len(page):
+        if len(shown := merge.truncate_at_missing_line(page)) < len(page):
             outcome = self.outcomes[node := page[len(shown)].node]
             cut = f"the page ends after {len(shown)} {wanted.kind}, because the next ones did not arrive: ask for fewer"
             self.outcomes[node] = replace(outcome, fault="; ".join(filter(None, (outcome.fault, cut))))
-        return shown, sum(each.matched for each in found.values())
+        return shown, sum(reply.matched for reply in replies.values())
 
 
-def _failure_text(error: Exception) -> str:
+def _describe_failure(error: Exception) -> str:
     """A node of 0.3.0 refuses the newer parts of the query language with these words."""
     is_older = str(error) == "not a search request"
     return "the node does not know a part of this query: finish its upgrade" if is_older else str(error)
 
 
-def _request_for(hits: list[Hit], wanted: AlertFilter) -> FindAlerts:
+def _build_lines_request(hits: list[Hit], wanted: AlertFilter) -> FindAlerts:
     times = [hit.at_ms / 1000 for hit in hits]
     only = replace(wanted, since=min(times), until=max(times), ids=tuple(hit.id for hit in hits))
     return FindAlerts(filter=only, want=len(hits))
 
 
-def _faults_of(reply: SearchResult, wanted: AlertFilter) -> list[str]:
+def _list_reply_errors(reply: SearchResult, wanted: AlertFilter) -> list[str]:
     faults = [f"a file cannot be read: {fault}" for fault in reply.faults]
     if reply.reached > wanted.since:
         limit = "memory" if reply.lacks_memory else "time"

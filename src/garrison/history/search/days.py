@@ -10,9 +10,9 @@ from garrison.alerts.rotation import ALERTS_JSON, DayFile, decode_name
 Month = tuple[int, int]
 
 
-def touched_files(months: Mapping[Month, Iterable[str]], first: date, last: date) -> list[DayFile]:
+def find_day_files(months: Mapping[Month, Iterable[str]], first: date, last: date) -> list[DayFile]:
     """Return the files of the days from `first` to `last`, newest first, compressed or not."""
-    found = set()
+    day_parts = set()
     for (year, month), names in months.items():
         for name in names:
             named = decode_name(ALERTS_JSON, name)
@@ -23,5 +23,5 @@ def touched_files(months: Mapping[Month, Iterable[str]], first: date, last: date
             except ValueError:
                 continue
             if first <= day <= last:
-                found.add((day, named.part))
-    return [DayFile(stream=ALERTS_JSON, day=day, part=part) for day, part in sorted(found, reverse=True)]
+                day_parts.add((day, named.part))
+    return [DayFile(stream=ALERTS_JSON, day=day, part=part) for day, part in sorted(day_parts, reverse=True)]

@@ -37,7 +37,7 @@ Blocks = AsyncIterator[tuple[str, bytes]]
 """Complete lines, with the name of their node."""
 
 
-async def export(
+async def export_matches(
     search: ClusterSearch, wanted: AlertFilter, form: str, *, is_partial: bool
 ) -> AsyncGenerator[bytes, None]:
     """Yield the file; the first value comes after the first block was read, and may be empty.
@@ -46,7 +46,7 @@ async def export(
     """
     probe = FindAlerts(filter=replace(wanted, since=0.0, until=0.0), want=1)
     nodes = list(await search.gather(probe, FoundAlerts))
-    blocks = _blocks(search, nodes, wanted, is_partial)
+    blocks = _fetch_blocks(search, nodes, wanted, is_partial)
     if form == "jsonl":
         async for node, lines in blocks:
             yield lines.replace(b"}\n", b',"node":%b}\n' % orjson.dumps(node))
@@ -77,7 +77,9 @@ async def export(
         raise StoreError("the export", error.strerror or str(error)) from error
 
 
-async def _blocks(search: ClusterSearch, nodes: list[str], wanted: AlertFilter, is_partial: bool) -> Blocks:
+async def _fetch_blocks(
+    search: ClusterSearch, nodes: list[str], wanted: AlertFilter, is_partial: bool
+) -> Blocks:
     def check() -> None:
         if search.faults() and not is_partial:
             raise Refused(

@@ -18,8 +18,8 @@ from pathlib import Path
 
 from garrison.core.process import ParentChannel, begin_child
 from garrison.core.spreadsheet import guard_cell
-from garrison.history.columns import CHOSEN, COPIED, parsed
-from garrison.history.database import PARQUET, HistoryDatabase, file_list
+from garrison.history.columns import CHOSEN, COPIED, build_parse_sql
+from garrison.history.database import PARQUET, HistoryDatabase, escape_glob_paths
 from garrison.history.search.messages import MAX_ANSWER_BYTES
 from garrison.history.text import from_engine_text
 
@@ -28,7 +28,7 @@ MAX_FREE_SHARE = 0.25
 _CSV_COLUMNS = ("node", *COPIED, *CHOSEN, "related.hash", "event.original")
 
 
-def _loaded(engine: HistoryDatabase, parent: ParentChannel) -> Iterator[str]:
+def _load_blocks(engine: HistoryDatabase, parent: ParentChannel) -> Iterator[str]:
     """Give each block of the input to the engine, and yield the name of its node."""
     while node := parent.receive():
         engine.clear()
@@ -36,7 +36,7 @@ def _loaded(engine: HistoryDatabase, parent: ParentChannel) -> Iterator[str]:
         yield node.decode()
 
 
-def _cell(value: object) -> object:
+def _format_cell(value: object) -> object:
     """Return a value for CSV. A spreadsheet must not run the text of a log as a formula."""
     text = ",".join(map(str, value)) if isinstance(value, list) else value
     return guard_cell(text) if isinstance(text, str) else text
@@ -50,7 +50,9 @@ def _as_csv(engine: HistoryDatabase, select: str, nodes: Iterator[str]) -> Itera
     sql = f"SELECT {time}, {columns} FROM ({select})"
     for node in nodes:
         text = io.StringIO()
-        csv.writer(text).writerows(map(_cell, row) for row in engine.duck.execute(sql, [node]).fetchall())
+        csv.writer(text).writerows(
+            map(_format_cell, row) for row in engine.duck.execute(sql, [node]).fetchall()
+        )
         yield head + from_engine_text(text.getvalue()).decode("utf-8", "replace").encode()
         head = b""
     if head:
@@ -74,7 +76,7 @@ def _as_parquet(engine: HistoryDatabase, select: str, nodes: Iterator[str], fold
         if room < 0:
             sys.exit("An export as Parquet is too large for the free disk space: choose CSV or JSON lines.")
         yield b""
-    whole = write(f"FROM {PARQUET}", file_list(files)) if files else write(select, "")
+    whole = write(f"FROM {PARQUET}", escape_glob_paths(files)) if files else write(select, "")
     with whole.open("rb") as file:
         while piece := file.read(MAX_ANSWER_BYTES):
             yield piece
@@ -84,9 +86,9 @@ def main(form: str, logs: str, folder: str) -> None:
     """Convert the parent's blocks."""
     parent = begin_child()
     engine = HistoryDatabase(Path(logs))
-    lines = parsed("alerts", engine.lines_path)  # exported events have the form of alerts
+    lines = build_parse_sql("alerts", engine.lines_path)  # exported events have the form of alerts
     select = f"""SELECT ? AS node, *, record ->> '$.full_log' AS "event.original" FROM ({lines})"""
-    nodes = _loaded(engine, parent)
+    nodes = _load_blocks(engine, parent)
     chunks = (
         _as_csv(engine, select, nodes) if form == "csv" else _as_parquet(engine, select, nodes, Path(folder))
     )

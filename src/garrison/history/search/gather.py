@@ -11,8 +11,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from garrison.history.parts import HistoryPart, sealed_part
-from garrison.history.search.lines import record_line, shortened
-from garrison.history.search.merge import add_values
+from garrison.history.search.lines import record_line, truncate_line
+from garrison.history.search.merge import merge_value_counts
 from garrison.history.search.messages import (
     MAX_ANSWER_BYTES,
     MAX_ROWS,
@@ -58,30 +58,33 @@ class FindResult:
         for matched, newest in run(part, *search_statement(self._request.filter, 0 if is_old else want)):
             keys = [(at_ms, place) for at_ms, place in newest or ()]
             shown = set(sorted([*keys, *(hit.order for hit in self._hits)], reverse=True)[:want])
-            found = self._hits_at([key for key in keys if key in shown], part, run)
-            self._hits = sorted(self._hits + found, key=lambda hit: hit.order, reverse=True)[:want]
+            new_hits = self._load_hits([key for key in keys if key in shown], part, run)
+            self._hits = sorted(self._hits + new_hits, key=lambda hit: hit.order, reverse=True)[:want]
             self._matched += matched
 
-    def _hits_at(self, keys: list[tuple[int, int]], part: HistoryPart, run: Run) -> list[Hit]:
+    def _load_hits(self, keys: list[tuple[int, int]], part: HistoryPart, run: Run) -> list[Hit]:
         if not (keys and self._request.has_lines):
-            return [_hit(*key, None) for key in keys]
+            return [_make_hit(*key, None) for key in keys]
         wanted = self._request.filter
         rows: list[Sequence[Any]] = []
-        for one in [sealed_part([each]) for each in part.segments] or [part]:
+        for one in [sealed_part([segment]) for segment in part.segments] or [part]:
             if places := [place for at_ms, place in keys if one.log or one.first_ms <= at_ms <= one.last_ms]:
                 rows += run(one, *lines_statement(wanted, places, self._request.want))
-        return [_hit(at_ms, place, shortened(record_line(text, wanted.kind))) for at_ms, place, text in rows]
+        return [
+            _make_hit(at_ms, place, truncate_line(record_line(text, wanted.kind)))
+            for at_ms, place, text in rows
+        ]
 
     def answer(self) -> FoundAlerts:
         """Return the newest records; lines beyond the size limit are omitted."""
         hits, room = [], MAX_ANSWER_BYTES
         for hit in self._hits:
             room -= len(hit.line or b"")
-            hits.append(hit if room >= 0 else _hit(*hit.order, None))
+            hits.append(hit if room >= 0 else _make_hit(*hit.order, None))
         return FoundAlerts(matched=self._matched, hits=tuple(hits))
 
 
-def _hit(at_ms: int, place: int, line: bytes | None) -> Hit:
+def _make_hit(at_ms: int, place: int, line: bytes | None) -> Hit:
     return Hit(at_ms, place, f"{at_ms // 1000}.{place}", line)
 
 
@@ -137,17 +140,17 @@ class ValuesResult:
             ValueCount(tuple(values), count, first, last)
             for count, first, last, *values in run(part, *self._statement)
         ]
-        self._matched += sum(each.count for each in rows)
-        self._groups = add_values([*self._groups, *rows])[:MAX_GROUPS]
+        self._matched += sum(group.count for group in rows)
+        self._groups = merge_value_counts([*self._groups, *rows])[:MAX_GROUPS]
         self._is_exact &= max(len(rows), len(self._groups)) < MAX_GROUPS
 
     def answer(self) -> CountedValues:
         """Return the most frequent groups that fit into a reply."""
         groups, room = [], MAX_ANSWER_BYTES
-        for each in self._groups[:MAX_ROWS]:
-            room -= len("".join(each.values).encode())
+        for group in self._groups[:MAX_ROWS]:
+            room -= len("".join(group.values).encode())
             if room >= 0:
-                groups.append(each)
+                groups.append(group)
         has_more = len(groups) < len(self._groups)
         return CountedValues(
             matched=self._matched, groups=tuple(groups), has_more=has_more, is_exact=self._is_exact

@@ -11,7 +11,7 @@ from garrison.history.columns import CHOSEN, COPIED, HASHES, RELATED
 from garrison.history.search.messages import AlertFilter, FindAlerts
 from garrison.history.search.statement import is_column
 from garrison.history.search.values import texts_of
-from garrison.query.syntax import Clause, clauses
+from garrison.query.syntax import Clause, iter_clauses
 
 MAX_PROBED_FIELDS = 8
 """Fields of one search that get a further search for their existence. Later ones get no hint."""
@@ -28,14 +28,14 @@ _CERTAIN = ("timestamp", "rule.id", "rule.level", "agent.id")
 _SHORT_NAMES = {"user": "related.user", "ip": "related.ip", "address": "related.ip", "level": "rule.level"}
 
 
-def doubtful_fields(
+def find_absent_fields(
     wanted: AlertFilter, by: Iterable[str], records: Sequence[Any], matched: int
 ) -> list[str]:
     """Return the fields of a query and of a count that none of the shown `records` has.
 
     The names of columns are not misspelled, so they count only when nothing matched.
     """
-    named = [clause.field for clause in clauses(wanted.where)] if wanted.where else []
+    named = [clause.field for clause in iter_clauses(wanted.where)] if wanted.where else []
     return [
         field
         for field in dict.fromkeys((*named, *by))
@@ -45,7 +45,7 @@ def doubtful_fields(
     ][:MAX_PROBED_FIELDS]
 
 
-def probe_for(wanted: AlertFilter, field: str) -> FindAlerts:
+def build_field_probe(wanted: AlertFilter, field: str) -> FindAlerts:
     """Return the request for any readable record of the period with this field."""
     # The name as a text lets the lists of words exclude whole files.
     text = field.rpartition(".")[2] if wanted.kind == "alerts" and not is_column(field, wanted.kind) else ""

@@ -26,7 +26,7 @@ _ALWAYS_SHOWN = ("timestamp", "rule", "agent", "manager", "id", "cluster", "loca
 def record_line(record: str, kind: Kind) -> bytes:
     """Return the line of a stored record. The dotted fields of an event are nested as those of an alert."""
     line = from_engine_text(record)
-    event = alert_of(line) if kind == "events" and '"data":{' in record else None
+    event = parse_alert_line(line) if kind == "events" and '"data":{' in record else None
     if event is None or not isinstance(event.get("data"), dict):
         return line
     nested = NestedFields()
@@ -36,12 +36,12 @@ def record_line(record: str, kind: Kind) -> bytes:
     return encode_json(event | (nested.members if is_file_event else {"data": nested.members}))
 
 
-def alert_of(line: bytes) -> dict[str, Any] | None:
+def parse_alert_line(line: bytes) -> dict[str, Any] | None:
     """Return the object of a line, with invalid bytes as `surrogateescape`; None if it is not an object.
 
     A member that nests deeper than MAX_DEPTH is returned as text, so that a hostile log cannot break the client's parser.
     """
-    text = flattened(line)
+    text = flatten_deep_members(line)
     try:
         alert = orjson.loads(text)
     except ValueError:
@@ -52,7 +52,7 @@ def alert_of(line: bytes) -> dict[str, Any] | None:
     return alert if isinstance(alert, dict) else None
 
 
-def flattened(line: bytes) -> bytes:
+def flatten_deep_members(line: bytes) -> bytes:
     """Return the line with all members that nest too deep as texts. Works without recursion."""
     if line.count(b"{") + line.count(b"[") <= MAX_DEPTH:
         return line
@@ -71,11 +71,11 @@ def flattened(line: bytes) -> bytes:
     return b"".join([*pieces, line[done:]])
 
 
-def shortened(line: bytes) -> bytes:
+def truncate_line(line: bytes) -> bytes:
     """Return the line; if it is too long, return the alert with `is_cut` and the beginning of its log."""
     if len(line) <= MAX_SHOWN_BYTES:
         return line
-    alert = alert_of(line) or {}
+    alert = parse_alert_line(line) or {}
     short = {name: alert[name] for name in _ALWAYS_SHOWN if name in alert}
     if isinstance(log := alert.get("full_log"), str):
         short["full_log"] = log[:_MAX_SHOWN_TEXT]

@@ -17,7 +17,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from garrison.core.errors import PeerError
-from garrison.history.search.lines import alert_of, shortened
+from garrison.history.search.lines import parse_alert_line, truncate_line
 
 BATCH_EVERY_S = 0.25
 MAX_IN_BATCH = 250
@@ -100,7 +100,7 @@ class BatchCollector:
         """Return the batch and start a new one; None without alerts."""
         if not self._count:
             return None
-        lines = tuple(shortened(line.rstrip()) for line in self._lines)
+        lines = tuple(truncate_line(line.rstrip()) for line in self._lines)
         batch = AlertBatch(self._first, self._count, lines)
         self._first += self._count
         self._count, self._lines, self._bytes = 0, [], 0
@@ -118,7 +118,7 @@ class LiveAlert:
     @cached_property
     def alert(self) -> dict[str, Any]:
         """Return the alert's object; empty if the line has none."""
-        return alert_of(self.line) or {}
+        return parse_alert_line(self.line) or {}
 
     @cached_property
     def lowered(self) -> str:

@@ -10,21 +10,21 @@ from typing import Any
 from garrison.history.search.messages import AlertFilter
 from garrison.history.search.statement import (
     address_pattern,
-    escaped_text,
+    escape_json_text,
     ipv6_in_text,
     is_ipv6,
     user_pattern,
 )
 from garrison.history.search.values import texts_of
-from garrison.query.checks import record_check, spellings
-from garrison.query.evaluator import item_test
+from garrison.query.checks import compile_record_clause, value_spellings
+from garrison.query.evaluator import make_item_predicate
 from garrison.query.syntax import Condition
 
 Test = Callable[[dict[str, Any], str], bool]
 """Takes the alert and its line in lower case."""
 
 
-def matcher(wanted: AlertFilter) -> Test:
+def build_alert_matcher(wanted: AlertFilter) -> Test:
     """Return a test that accepts the same alerts as a search with this filter, at any time."""
     tests: list[Test] = []
     if wanted.min_level:
@@ -36,30 +36,30 @@ def matcher(wanted: AlertFilter) -> Test:
         tests.append(
             lambda alert, line: (
                 agent_of(alert) == identity
-                or [each.lower() for each in texts_of(alert, "agent.name")] == [name]
+                or [agent_name.lower() for agent_name in texts_of(alert, "agent.name")] == [name]
             )
         )
     if wanted.readable is not None:
         ids = frozenset(wanted.readable)
         tests.append(lambda alert, line: agent_of(alert) in ids)
     if wanted.address:
-        tests.append(_any_text("related.ip", address_pattern(wanted.address)))
+        tests.append(_build_text_matcher("related.ip", address_pattern(wanted.address)))
     if wanted.user:
-        tests.append(_any_text("related.user", user_pattern(wanted.user)))
+        tests.append(_build_text_matcher("related.user", user_pattern(wanted.user)))
     if wanted.text:
-        texts = [escaped_text(text).lower() for text in spellings(wanted.text, "~")]
+        texts = [escape_json_text(text).lower() for text in value_spellings(wanted.text, "~")]
         patterns = [*map(re.escape, texts), *([ipv6_in_text(wanted.text)] if is_ipv6(wanted.text) else [])]
         finds = re.compile("|".join(patterns)).search
         tests.append(lambda alert, line: finds(line) is not None)
     if wanted.rule_group:
         tests.append(lambda alert, line: wanted.rule_group in texts_of(alert, "rule.groups"))
     if wanted.where is not None:
-        matches = record_test(wanted.where)
+        matches = build_record_predicate(wanted.where)
         tests.append(lambda alert, line: matches(alert))
     return lambda alert, line: all(test(alert, line) for test in tests)
 
 
-def _any_text(field: str, pattern: str) -> Test:
+def _build_text_matcher(field: str, pattern: str) -> Test:
     matches = re.compile(pattern).fullmatch
     return lambda alert, line: any(matches(text.lower()) for text in texts_of(alert, field))
 
@@ -78,6 +78,6 @@ def agent_of(alert: dict[str, Any]) -> str:
     return identity if isinstance(identity, str) else "000"
 
 
-def record_test(condition: Condition) -> Callable[[dict[str, Any]], bool]:
+def build_record_predicate(condition: Condition) -> Callable[[dict[str, Any]], bool]:
     """Return the test of a query for an alert or event. Raises `QueryError`."""
-    return item_test(condition, record_check, lambda field: partial(texts_of, field=field))
+    return make_item_predicate(condition, compile_record_clause, lambda field: partial(texts_of, field=field))

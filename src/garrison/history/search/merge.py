@@ -25,7 +25,7 @@ class MergedAlert:
     hit: Hit
 
 
-def merged_page(found: Mapping[str, FoundAlerts], offset: int, limit: int) -> list[MergedAlert]:
+def merge_page(found: Mapping[str, FoundAlerts], offset: int, limit: int) -> list[MergedAlert]:
     """Return the newest alerts of all nodes from `offset` on.
 
     Equal times are sorted by node, so that pages do not overlap.
@@ -38,11 +38,11 @@ def merged_page(found: Mapping[str, FoundAlerts], offset: int, limit: int) -> li
 
 def hits_without_line(page: Iterable[MergedAlert]) -> dict[str, list[Hit]]:
     """Return the alerts without a line, by node."""
-    found: dict[str, list[Hit]] = {}
+    hits_by_node: dict[str, list[Hit]] = {}
     for row in page:
         if row.hit.line is None:
-            found.setdefault(row.node, []).append(row.hit)
-    return found
+            hits_by_node.setdefault(row.node, []).append(row.hit)
+    return hits_by_node
 
 
 def with_lines(page: Sequence[MergedAlert], lines: Mapping[str, FoundAlerts]) -> list[MergedAlert]:
@@ -54,14 +54,14 @@ def with_lines(page: Sequence[MergedAlert], lines: Mapping[str, FoundAlerts]) ->
     ]
 
 
-def before_gap(page: Iterable[MergedAlert]) -> list[MergedAlert]:
+def truncate_at_missing_line(page: Iterable[MergedAlert]) -> list[MergedAlert]:
     """Return the page up to the first alert without a line, so that the next page continues there."""
-    found = []
+    complete_rows = []
     for row in page:
         if row.hit.line is None:
             break
-        found.append(row)
-    return found
+        complete_rows.append(row)
+    return complete_rows
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,57 +73,62 @@ class LevelCounts:
     high: list[int]
 
 
-def bands_of(counted: Iterable[CountedAlerts], buckets: int) -> LevelCounts:
+def sum_level_counts(counted: Iterable[CountedAlerts], buckets: int) -> LevelCounts:
     """Return the sums over all nodes."""
-    found = LevelCounts(low=[0] * buckets, medium=[0] * buckets, high=[0] * buckets)
-    for each in counted:
-        for sums, counts in ((found.low, each.low), (found.medium, each.medium), (found.high, each.high)):
+    totals = LevelCounts(low=[0] * buckets, medium=[0] * buckets, high=[0] * buckets)
+    for node_counts in counted:
+        for sums, counts in (
+            (totals.low, node_counts.low),
+            (totals.medium, node_counts.medium),
+            (totals.high, node_counts.high),
+        ):
             for place, count in enumerate(counts[:buckets]):
                 sums[place] += count
-    return found
+    return totals
 
 
 def top_rules(counted: Iterable[CountedAlerts], maximum: int) -> list[RuleCount]:
     """Return the most frequent rules; equal counts are sorted by id."""
-    found: dict[str, RuleCount] = {}
-    for rule in (rule for each in counted for rule in each.rules):
-        known = found.get(rule.id)
+    rules_by_id: dict[str, RuleCount] = {}
+    for rule in (rule for node_counts in counted for rule in node_counts.rules):
+        known = rules_by_id.get(rule.id)
         count = rule.count + (known.count if known is not None else 0)
-        found[rule.id] = RuleCount(rule.id, rule.level, rule.description, count)
-    return sorted(found.values(), key=lambda rule: (-rule.count, rule.id))[:maximum]
+        rules_by_id[rule.id] = RuleCount(rule.id, rule.level, rule.description, count)
+    return sorted(rules_by_id.values(), key=lambda rule: (-rule.count, rule.id))[:maximum]
 
 
 def top_agents(counted: Iterable[CountedAlerts], maximum: int) -> list[AgentCount]:
     """Return the agents with most alerts; equal counts are sorted by id."""
-    found: dict[str, AgentCount] = {}
-    for agent in (agent for each in counted for agent in each.agents):
-        known = found.get(agent.id)
+    agents_by_id: dict[str, AgentCount] = {}
+    for agent in (agent for node_counts in counted for agent in node_counts.agents):
+        known = agents_by_id.get(agent.id)
         count = agent.count + (known.count if known is not None else 0)
-        found[agent.id] = AgentCount(agent.id, agent.name, count)
-    return sorted(found.values(), key=lambda agent: (-agent.count, agent.id))[:maximum]
+        agents_by_id[agent.id] = AgentCount(agent.id, agent.name, count)
+    return sorted(agents_by_id.values(), key=lambda agent: (-agent.count, agent.id))[:maximum]
 
 
-def add_values(groups: Iterable[ValueCount]) -> list[ValueCount]:
+def merge_value_counts(groups: Iterable[ValueCount]) -> list[ValueCount]:
     """Return the sums of equal groups, the most frequent first."""
-    found: dict[tuple[str, ...], ValueCount] = {}
-    for each in groups:
-        if (known := found.get(each.values)) is not None:
-            first_ms, last_ms = min(known.first_ms, each.first_ms), max(known.last_ms, each.last_ms)
-            each = ValueCount(each.values, known.count + each.count, first_ms, last_ms)
-        found[each.values] = each
-    return sorted(found.values(), key=lambda each: (-each.count, each.values))
+    groups_by_values: dict[tuple[str, ...], ValueCount] = {}
+    for group in groups:
+        if (known := groups_by_values.get(group.values)) is not None:
+            first_ms, last_ms = min(known.first_ms, group.first_ms), max(known.last_ms, group.last_ms)
+            group = ValueCount(group.values, known.count + group.count, first_ms, last_ms)
+        groups_by_values[group.values] = group
+    return sorted(groups_by_values.values(), key=lambda group: (-group.count, group.values))
 
 
 def top_values(counted: Sequence[CountedValues], limit: int) -> CountedValues:
     """Return the most frequent groups of all nodes. A count is inexact when a node with more groups did not send its."""
-    groups = add_values(group for each in counted for group in each.groups)
+    groups = merge_value_counts(group for node_counts in counted for group in node_counts.groups)
     shown = {group.values for group in groups[:limit]}
     return CountedValues(
         groups=tuple(groups[:limit]),
-        has_more=len(groups) > limit or any(each.has_more for each in counted),
+        has_more=len(groups) > limit or any(node_counts.has_more for node_counts in counted),
         is_exact=all(
-            each.is_exact and (not each.has_more or shown <= {group.values for group in each.groups})
-            for each in counted
+            node_counts.is_exact
+            and (not node_counts.has_more or shown <= {group.values for group in node_counts.groups})
+            for node_counts in counted
         ),
     )
 

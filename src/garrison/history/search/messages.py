@@ -13,8 +13,8 @@ from msgspec import Meta, Struct
 
 from garrison.core.errors import PeerError
 from garrison.history.segments import Kind
-from garrison.query.checks import record_check
-from garrison.query.syntax import FIELD, Clause, Condition, QueryError, clauses
+from garrison.query.checks import compile_record_clause
+from garrison.query.syntax import FIELD, Clause, Condition, QueryError, iter_clauses
 
 MAX_HITS = 10_000
 """Alerts that a list can show by pages."""
@@ -235,21 +235,23 @@ def decode_request(data: bytes) -> SearchRequest:
         raise PeerError("not a search request") from error
     if isinstance(request, FindAlerts) and request.has_lines and request.want > MAX_LINES:
         raise PeerError(f"a search request for more than {MAX_LINES} alerts with their lines")
-    if is_deeper(request.filter.where, MAX_DEPTH):
+    if exceeds_depth(request.filter.where, MAX_DEPTH):
         raise PeerError("a search request with too many levels of conditions")
     try:
-        for clause in clauses(request.filter.where) if request.filter.where else ():
-            record_check(clause)
+        for clause in iter_clauses(request.filter.where) if request.filter.where else ():
+            compile_record_clause(clause)
     except QueryError as error:
         raise PeerError(str(error)) from error
     return request
 
 
-def is_deeper(condition: Condition | None, limit: int) -> bool:
+def exceeds_depth(condition: Condition | None, limit: int) -> bool:
     """Return True when conditions nest in more than `limit` levels."""
     if condition is None or not limit:
         return condition is not None
-    return not isinstance(condition, Clause) and any(is_deeper(part, limit - 1) for part in condition.parts)
+    return not isinstance(condition, Clause) and any(
+        exceeds_depth(part, limit - 1) for part in condition.parts
+    )
 
 
 def encode_reply(reply: SearchReply) -> bytes:

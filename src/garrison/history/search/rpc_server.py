@@ -97,7 +97,7 @@ def search_on(node: str, request: SearchRequest) -> SearchNode:
     return SearchNode(node, encode_request(request), isinstance(request, ExportRecords))
 
 
-def result_of(answer: EncodedReply) -> SearchResult:
+def decode_search_result(answer: EncodedReply) -> SearchResult:
     """Return the decoded reply; `Refused` has the reason of a search that failed."""
     try:
         return decode_reply(answer.reply, SearchResult)
@@ -125,10 +125,12 @@ class AlertSearch:
 
     async def ask(self, node: str, request: SearchRequest) -> SearchResult:
         """Return the reply of a node."""
-        return result_of(await self._forward(await asyncio.to_thread(search_on, node, request)))
+        return decode_search_result(
+            await self._forward_search(await asyncio.to_thread(search_on, node, request))
+        )
 
     @handler
-    async def _search(self, request: SearchHistory) -> EncodedReply:
+    async def _handle_search(self, request: SearchHistory) -> EncodedReply:
         reply = await self._searches.answer(request.request)
         if len(reply) <= request.inline_bytes:
             return EncodedReply(reply)
@@ -139,10 +141,10 @@ class AlertSearch:
         return self._replies.read(request.sha256, request.offset, request.length)
 
     @handler
-    async def _forward(self, request: SearchNode) -> EncodedReply:
+    async def _forward_search(self, request: SearchNode) -> EncodedReply:
         link, node = self._link, request.node
         if node == link.node_name:
-            return await self._search(SearchHistory(request.request))
+            return await self._handle_search(SearchHistory(request.request))
         inline_bytes = link.transfers.window_bytes(node) if request.is_export else MAX_REPLY_BYTES
         answer = await call_node(link, node, SearchHistory(request.request, inline_bytes))
         return EncodedReply(await self._fetch(node, answer)) if answer.sha256 else answer
@@ -164,5 +166,5 @@ class AlertSearch:
             raise CoordinationError(f"the link to {node} is too slow for an export") from error
 
     @handler
-    async def _list(self, request: ListSearchedNodes) -> SearchedNodes:
+    async def _list_nodes(self, request: ListSearchedNodes) -> SearchedNodes:
         return self._nodes()

@@ -17,7 +17,7 @@ from pathlib import Path
 import duckdb
 from msgspec.structs import replace
 
-from garrison.history.parts import HistoryPart, batched
+from garrison.history.parts import HistoryPart, join_adjacent_parts
 from garrison.history.reader import HistoryReader
 from garrison.history.search.gather import CountResult, FindResult, ValuesResult
 from garrison.history.search.lines import record_line
@@ -31,23 +31,23 @@ from garrison.history.search.messages import (
     FindAlerts,
     SearchReply,
 )
-from garrison.history.search.statement import export_statement, needed_texts
-from garrison.history.segments import current
-from garrison.history.text import address_words, words_of
+from garrison.history.search.statement import export_statement, required_substrings
+from garrison.history.segments import current_segments
+from garrison.history.text import extract_address_words, extract_words
 
 MAX_FAULTS = 10
 """Unreadable files that a reply names."""
 
 
 @contextmanager
-def _opened(logs: Path, wanted: AlertFilter) -> Iterator[HistoryReader]:
+def _open_reader(logs: Path, wanted: AlertFilter) -> Iterator[HistoryReader]:
     """Return the reader of a filter's period, which includes `until`."""
     with HistoryReader(logs, wanted.kind, wanted.since, wanted.until + 0.001, wanted.owner) as reader:
-        reader.narrow = partial(_lines_with, needed_texts(wanted))
+        reader.narrow = partial(_filter_lines, required_substrings(wanted))
         yield reader
 
 
-def _lines_with(texts: list[bytes], block: bytes) -> bytes:
+def _filter_lines(texts: list[bytes], block: bytes) -> bytes:
     for text in texts:
         if text not in block.lower():
             return b""
@@ -55,11 +55,11 @@ def _lines_with(texts: list[bytes], block: bytes) -> bytes:
     return block
 
 
-def _candidates(reader: HistoryReader, wanted: AlertFilter) -> list[HistoryPart]:
+def _select_candidate_parts(reader: HistoryReader, wanted: AlertFilter) -> list[HistoryPart]:
     """Return the parts without the segments that lack a word of the filter."""
-    words = words_of(b"\n".join(needed_texts(wanted)))
+    words = extract_words(b"\n".join(required_substrings(wanted)))
     if wanted.kind == "events" and ":" not in wanted.address:
-        words |= address_words(wanted.address.encode())
+        words |= extract_address_words(wanted.address.encode())
 
     def may_match(part: HistoryPart) -> bool:
         known = reader.folder.words(part.segments[0]) if words and part.segments else None
@@ -71,36 +71,39 @@ def _candidates(reader: HistoryReader, wanted: AlertFilter) -> list[HistoryPart]
 def search(logs: Path, request: FindAlerts | CountAlerts | CountValues) -> SearchReply:
     """Return the reply for as many records as the limits allow. The newest block or segment is always read."""
     wanted, deadline = request.filter, time.monotonic() + request.within_s
-    result = _result_for(request)
-    with _opened(logs, wanted) as reader:
-        parts = sorted(_candidates(reader, wanted), key=lambda part: (part.last_ms, part.begin), reverse=True)
-        waiting, lacks_memory = [*parts[:1], *batched(parts[1:])], False
+    result = _make_result(request)
+    with _open_reader(logs, wanted) as reader:
+        parts = sorted(
+            _select_candidate_parts(reader, wanted), key=lambda part: (part.last_ms, part.begin), reverse=True
+        )
+        waiting, lacks_memory = [*parts[:1], *join_adjacent_parts(parts[1:])], False
         try:
-            _read(reader, waiting, result, deadline)
+            _read_parts(reader, waiting, result, deadline)
         except duckdb.InterruptException:
             pass  # `waiting` shows the rest
         except (duckdb.OutOfMemoryException, MemoryError):
             lacks_memory = True
-        copied = current(reader.folder.segments()) if wanted.owner else []
+        copied = current_segments(reader.folder.segments()) if wanted.owner else []
         return replace(
             result.answer(),
             reached=max(wanted.since + 0.001, min(wanted.until, waiting[0].last_ms / 1000))
             if waiting
             else wanted.since,
             lacks_memory=lacks_memory,
-            damaged=reader.damaged + sum(each.damaged for part in reader.parts for each in part.segments),
+            damaged=reader.damaged
+            + sum(segment.damaged for part in reader.parts for segment in part.segments),
             faults=tuple(reader.faults[:MAX_FAULTS]),
-            copied_until_ms=max((each.last_ms for each in copied), default=0),
+            copied_until_ms=max((segment.last_ms for segment in copied), default=0),
         )
 
 
-def _result_for(request: FindAlerts | CountAlerts | CountValues) -> FindResult | CountResult | ValuesResult:
+def _make_result(request: FindAlerts | CountAlerts | CountValues) -> FindResult | CountResult | ValuesResult:
     if isinstance(request, FindAlerts):
         return FindResult(request)
     return CountResult(request) if isinstance(request, CountAlerts) else ValuesResult(request)
 
 
-def _read(
+def _read_parts(
     reader: HistoryReader,
     waiting: list[HistoryPart],
     result: FindResult | CountResult | ValuesResult,
@@ -128,8 +131,8 @@ def export(logs: Path, request: ExportRecords) -> Iterator[ExportChunk]:
     """Yield the JSON lines of all matches in pieces, the oldest first. Empty pieces show that the search goes on."""
     wanted, statement = request.filter, export_statement(request.filter)
     waiting, sent_at = bytearray(), time.monotonic()
-    with _opened(logs, wanted) as reader:
-        for rows in reader.stream(_candidates(reader, wanted), *statement):
+    with _open_reader(logs, wanted) as reader:
+        for rows in reader.stream(_select_candidate_parts(reader, wanted), *statement):
             waiting += b"".join([record_line(text, wanted.kind).strip() + b"\n" for (text,) in rows])
             while len(waiting) >= MAX_ANSWER_BYTES or time.monotonic() - sent_at > request.within_s / 2:
                 yield ExportChunk(data=bytes(waiting[:MAX_ANSWER_BYTES]))

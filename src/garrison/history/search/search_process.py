@@ -43,7 +43,7 @@ IDLE_TIMEOUT_S = 300.0
 """The process exits after this time without a request."""
 
 
-def _replies(data: bytes, logs: Path) -> Iterator[SearchReply]:
+def _generate_replies(data: bytes, logs: Path) -> Iterator[SearchReply]:
     try:
         request = decode_request(data)
         if isinstance(request, ExportRecords):
@@ -63,7 +63,7 @@ def serve(node: ParentChannel, logs: Path) -> None:
     request = node.receive()
     node.send(b"%d" % os.getpid())
     lower_priority_after(PRIORITY_CPU_S)
-    for reply in _replies(request, logs):
+    for reply in _generate_replies(request, logs):
         node.send(encode_reply(reply))
 
 

@@ -106,7 +106,7 @@ class SearchService:
     async def end(self) -> None:
         """End the exports and the fork server."""
         for token in list(self._exports):
-            self._resume(token).channel.close()
+            self._resume_export(token).channel.close()
         fork_server, self._fork_server = self._fork_server, None
         if fork_server is not None:
             fork_server.link.close()
@@ -127,7 +127,7 @@ class SearchService:
         try:
             if isinstance(request, ExportRecords):
                 async with asyncio.timeout(request.within_s + START_TIMEOUT_S):
-                    return await self._export(request.token, data)
+                    return await self._read_export_chunk(request.token, data)
             return await self._search(data, request.within_s)
         except TimeoutError as error:
             raise CoordinationError("the search took too long and was stopped") from error
@@ -136,7 +136,7 @@ class SearchService:
         await self._wait_for_slot()
         try:
             async with asyncio.timeout(within_s + START_TIMEOUT_S):
-                child = await self._child_for(data)
+                child = await self._send_to_new_child(data)
                 try:
                     return await child.reply()
                 finally:
@@ -144,7 +144,7 @@ class SearchService:
         finally:
             self._slots.release()
 
-    async def _export(self, token: str, data: bytes) -> bytes:
+    async def _read_export_chunk(self, token: str, data: bytes) -> bytes:
         """Return the next piece. Each token works once, so that a repeated request cannot skip a piece unnoticed."""
         if token and token not in self._exports:
             raise Refused("the export has ended, because it was not read in time")
@@ -153,13 +153,13 @@ class SearchService:
         self._exporting += 1
         child, following = None, secrets.token_hex(16)
         try:
-            child = self._resume(token) if token else await self._child_for(data)
+            child = self._resume_export(token) if token else await self._send_to_new_child(data)
             piece = decode_reply(await child.reply(), ExportChunk)
             if not piece.is_last:
                 loop = asyncio.get_running_loop()
                 self._exports[following] = (
                     child,
-                    loop.call_later(EXPORT_IDLE_S, lambda: self._resume(following).channel.close()),
+                    loop.call_later(EXPORT_IDLE_S, lambda: self._resume_export(following).channel.close()),
                 )
             return encode_reply(replace(piece, token=following))
         except PeerError as error:
@@ -169,7 +169,7 @@ class SearchService:
             if child is not None and following not in self._exports:
                 child.channel.close()
 
-    def _resume(self, token: str) -> _SearchChild:
+    def _resume_export(self, token: str) -> _SearchChild:
         child, timer = self._exports.pop(token)
         timer.cancel()
         return child
@@ -186,10 +186,10 @@ class SearchService:
         finally:
             self._waiting -= 1
 
-    async def _child_for(self, data: bytes) -> _SearchChild:
+    async def _send_to_new_child(self, data: bytes) -> _SearchChild:
         """Return a child that has the request. Tries twice, because an idle fork server may exit at this moment."""
         for _ in range(2):
-            channel = await self._connected()
+            channel = await self._connect_to_child()
             pid = b""
             try:
                 channel.send(data)
@@ -203,12 +203,12 @@ class SearchService:
         log.error("The process that searches alerts exits immediately.")
         raise CoordinationError("the process that searches alerts exits immediately")
 
-    async def _connected(self) -> Channel:
+    async def _connect_to_child(self) -> Channel:
         """Return a connection to a new child."""
         async with self._starting:
             if self._fork_server is None or self._fork_server.process.has_exited:
                 await self.end()
-                self._fork_server = await self._start()
+                self._fork_server = await self._start_fork_server()
             mine, theirs = socket.socketpair()
             with theirs:
                 try:
@@ -217,7 +217,7 @@ class SearchService:
                     log.debug("the process that searches alerts has just exited")
         return await Channel.open(mine, MAX_REPLY_BYTES)
 
-    async def _start(self) -> _ForkServer:
+    async def _start_fork_server(self) -> _ForkServer:
         mine, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         mine.setblocking(False)
         with theirs:

@@ -15,10 +15,10 @@ from typing import Any
 from garrison.history.columns import CHOSEN, COPIED, RELATED, TEXTS
 from garrison.history.search.messages import AlertFilter, CountAlerts, CountValues
 from garrison.history.segments import Kind
-from garrison.history.text import engine_text
-from garrison.query.checks import Check, record_check, spellings
+from garrison.history.text import to_stored_text
+from garrison.query.checks import Check, compile_record_clause, value_spellings
 from garrison.query.networks import MAPPED_PREFIX, is_network, network_pattern
-from garrison.query.sql import DUCKDB, SqlField, Statement, joined, re2_literal, sql_condition
+from garrison.query.sql import DUCKDB, SqlField, Statement, join_statements, re2_literal, sql_condition
 
 MAX_VALUE_LENGTH = 160
 """Characters of a value beside a count. A longer one ends in `…`, and counts with others that begin alike."""
@@ -46,7 +46,7 @@ _PATTERN_TEST = 'CASE WHEN contains(lower("{0}"), ?) THEN regexp_full_match(lowe
 _SEARCHED = {"alerts": "record", "events": '"event.original"'}
 
 
-def _selected(head: str, values: Sequence[Any], wanted: AlertFilter, tail: str = "") -> Statement:
+def _build_select(head: str, values: Sequence[Any], wanted: AlertFilter, tail: str = "") -> Statement:
     source, condition = Statement("records"), _filter_condition(wanted)
     if wanted.kind == "alerts" and wanted.address and ":" not in wanted.address:
         plain, mapped = forms = _ipv4_forms(wanted.address)
@@ -58,8 +58,8 @@ def _selected(head: str, values: Sequence[Any], wanted: AlertFilter, tail: str =
 def search_statement(wanted: AlertFilter, want: int) -> Statement:
     """Return a statement for one row: the number of matches, and time and place of the newest `want`."""
     if not want:
-        return _selected("count(*), NULL", (), wanted)
-    return _selected('count(*), max([at_ms, "event.sequence"], ?)', (want,), wanted)
+        return _build_select("count(*), NULL", (), wanted)
+    return _build_select('count(*), max([at_ms, "event.sequence"], ?)', (want,), wanted)
 
 
 def lines_statement(wanted: AlertFilter, places: Sequence[int], want: int) -> Statement:
@@ -74,7 +74,7 @@ def lines_statement(wanted: AlertFilter, places: Sequence[int], want: int) -> St
 
 def export_statement(wanted: AlertFilter) -> Statement:
     """Return a statement for the lines of all matches, the oldest first."""
-    return _selected(
+    return _build_select(
         "record", (), wanted, 'ORDER BY "@timestamp", "event.sequence"' if wanted.kind == "alerts" else ""
     )
 
@@ -87,35 +87,39 @@ def count_statement(request: CountAlerts) -> Statement:
     rule, agent = 'first("rule.level"), first("rule.description")', 'first("agent.name")'
     if wanted.text or wanted.address or wanted.user or wanted.where:
         head = f'{bar} AS bar, "rule.id", "agent.id", count(*), {rule}, {agent}'
-        return _selected(
+        return _build_select(
             head, values, wanted, 'GROUP BY GROUPING SETS ((bar, "rule.level"), "rule.id", "agent.id")'
         )
     # With a cheap filter, three narrow scans take half the time of one with three groupings.
     scans = [
-        _selected(f'{bar}, NULL, NULL, count(*), "rule.level", NULL, NULL', values, wanted, "GROUP BY 1, 5"),
-        _selected(f'NULL, "rule.id", NULL, count(*), {rule}, NULL', (), wanted, "GROUP BY 2"),
-        _selected(f'NULL, NULL, "agent.id", count(*), NULL, NULL, {agent}', (), wanted, "GROUP BY 3"),
+        _build_select(
+            f'{bar}, NULL, NULL, count(*), "rule.level", NULL, NULL', values, wanted, "GROUP BY 1, 5"
+        ),
+        _build_select(f'NULL, "rule.id", NULL, count(*), {rule}, NULL', (), wanted, "GROUP BY 2"),
+        _build_select(f'NULL, NULL, "agent.id", count(*), NULL, NULL, {agent}', (), wanted, "GROUP BY 3"),
     ]
-    return joined(scans, " UNION ALL ")
+    return join_statements(scans, " UNION ALL ")
 
 
 def values_statement(request: CountValues) -> Statement:
     """Return a statement for count, first time, last time and the values of each group. A list counts for each
     element."""
-    found, names = _selected("*", (), request.filter), list[str]()
+    matches, names = _build_select("*", (), request.filter), list[str]()
     for field in request.by:
-        value, is_list = _value_of(field, request.filter.kind)
+        value, is_list = _field_value_sql(field, request.filter.kind)
         one = f"unnest(coalesce(nullif({value.text}, []), [NULL]))" if is_list else value.text
         names.append(f"value{len(names)}")
-        found = Statement(f"SELECT *, {one} AS {names[-1]} FROM ({found.text})", value.values + found.values)
+        matches = Statement(
+            f"SELECT *, {one} AS {names[-1]} FROM ({matches.text})", value.values + matches.values
+        )
     shown = ", ".join(
         f"if(length({name}) > {MAX_VALUE_LENGTH}, left({name}, {MAX_VALUE_LENGTH - 1}) || '…', coalesce({name}, ''))"
         for name in names
     )
     return Statement(
-        f'SELECT count(*), epoch_ms(min("@timestamp")), epoch_ms(max("@timestamp")), {shown} FROM ({found.text}) '
+        f'SELECT count(*), epoch_ms(min("@timestamp")), epoch_ms(max("@timestamp")), {shown} FROM ({matches.text}) '
         f"GROUP BY {', '.join(names)} ORDER BY 1 DESC LIMIT {MAX_GROUPS}",
-        found.values,
+        matches.values,
     )
 
 
@@ -125,7 +129,13 @@ def _filter_condition(wanted: AlertFilter) -> Statement:
 
     def add(text: str, *values: Any) -> None:
         parts.append(
-            Statement(text, tuple(engine_text(each) if isinstance(each, str) else each for each in values))
+            Statement(
+                text,
+                tuple(
+                    to_stored_text(parameter) if isinstance(parameter, str) else parameter
+                    for parameter in values
+                ),
+            )
         )
 
     if wanted.min_level:
@@ -140,7 +150,7 @@ def _filter_condition(wanted: AlertFilter) -> Statement:
     if wanted.readable is not None:
         add(""""agent.id" IN (SELECT unnest(string_split(nullif(?, ''), ',')))""", ",".join(wanted.readable))
     if wanted.address:
-        parts.append(_address(wanted.address.lower(), wanted.kind))
+        parts.append(_address_condition(wanted.address.lower(), wanted.kind))
     if wanted.user:
         values = wanted.user.lower().rpartition("\\")[2], user_pattern(wanted.user)
         actor, target = map(_PATTERN_TEST.format, RELATED["related.user"])
@@ -149,17 +159,18 @@ def _filter_condition(wanted: AlertFilter) -> Statement:
         add('list_contains("rule.groups", ?)', wanted.rule_group)
     if wanted.text:
         texts = [
-            escaped_text(text) if wanted.kind == "alerts" else text for text in spellings(wanted.text, "~")
+            escape_json_text(text) if wanted.kind == "alerts" else text
+            for text in value_spellings(wanted.text, "~")
         ]
         patterns = [*map(re2_literal, texts), *([ipv6_in_text(wanted.text)] if is_ipv6(wanted.text) else [])]
         add(f"regexp_matches({_SEARCHED[wanted.kind]}, ?, 'i')", "|".join(patterns))
     if wanted.where is not None:
-        where = sql_condition(wanted.where, record_check, partial(_sql_field, wanted.kind), DUCKDB)
+        where = sql_condition(wanted.where, compile_record_clause, partial(_sql_field, wanted.kind), DUCKDB)
         add(where.text, *where.values)
-    return joined(parts, " AND ")
+    return join_statements(parts, " AND ")
 
 
-def _address(address: str, kind: Kind) -> Statement:
+def _address_condition(address: str, kind: Kind) -> Statement:
     """Return the test of the decoded addresses. The text of an event counts too, because many events have no decoder."""
     if ":" in address:
         pattern = address_pattern(address)
@@ -171,7 +182,7 @@ def _address(address: str, kind: Kind) -> Statement:
         in_log = Statement(
             '(contains("event.original", ?) AND regexp_matches("event.original", ?))', (address, whole)
         )
-    return joined([*parts, in_log] if kind == "events" else parts, " OR ")
+    return join_statements([*parts, in_log] if kind == "events" else parts, " OR ")
 
 
 def is_ipv6(text: str) -> bool:
@@ -201,17 +212,17 @@ def user_pattern(user: str) -> str:
     return name if "\\" in user or "@" in user else rf"(?s)(?:.*\\)?{name}(?:@.*)?"
 
 
-def escaped_text(text: str) -> str:
+def escape_json_text(text: str) -> str:
     """Return the text with JSON escapes, as in an alert line."""
     return json.dumps(text, ensure_ascii=False)[1:-1]
 
 
-def needed_texts(wanted: AlertFilter) -> list[bytes]:
+def required_substrings(wanted: AlertFilter) -> list[bytes]:
     """Return ASCII texts in lower case that the JSON line of every match contains, in any letter case."""
     address = "" if ":" in wanted.address else wanted.address  # IPv6 has many spellings
     free_texts = [] if is_ipv6(wanted.text) else wanted.text.split("\\")
     texts = (*free_texts, *wanted.user.split("\\"), address, wanted.rule, wanted.rule_group)
-    return [escaped_text(text).lower().encode() for text in texts if text and text.isascii()]
+    return [escape_json_text(text).lower().encode() for text in texts if text and text.isascii()]
 
 
 def is_column(field: str, kind: Kind) -> bool:
@@ -219,7 +230,7 @@ def is_column(field: str, kind: Kind) -> bool:
     return field in (_EVENT_COLUMNS if kind == "events" else _COLUMNS)
 
 
-def _value_of(field: str, kind: Kind) -> tuple[Statement, bool]:
+def _field_value_sql(field: str, kind: Kind) -> tuple[Statement, bool]:
     """Return the text of a column or of any member, and whether it is a list of texts."""
     if column := (_EVENT_COLUMNS if kind == "events" else _COLUMNS).get(field):
         return (
@@ -235,7 +246,7 @@ def _value_of(field: str, kind: Kind) -> tuple[Statement, bool]:
 
 
 def _sql_field(kind: Kind, field: str) -> SqlField:
-    value, is_list = _value_of(field, kind)
+    value, is_list = _field_value_sql(field, kind)
     if field == "timestamp":
         return SqlField(text="(record ->> '$.timestamp')", number=_STORED_NUMBERS[field])
     if not is_list:
@@ -247,6 +258,6 @@ def _sql_field(kind: Kind, field: str) -> SqlField:
 def _column_contains(column: str, check: Check) -> Statement | None:
     """Return a test of the column that copies a member. It excludes most records without their JSON."""
     text = check.wanted[0]
-    if check.op in ("=", "~") and escaped_text(text) == text:
+    if check.op in ("=", "~") and escape_json_text(text) == text:
         return Statement(f'contains(lower("{column}"), ?)', (text,))
     return None

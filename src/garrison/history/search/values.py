@@ -31,5 +31,9 @@ def _texts_at(alert: Any, field: str) -> list[str]:
         if not isinstance(alert, dict):
             return []
         alert = alert.get(name)
-    found = alert if isinstance(alert, list) else [alert]
-    return [plain_text(each) for each in found if each is not None and not isinstance(each, dict | list)]
+    elements = alert if isinstance(alert, list) else [alert]
+    return [
+        plain_text(element)
+        for element in elements
+        if element is not None and not isinstance(element, dict | list)
+    ]

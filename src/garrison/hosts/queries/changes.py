@@ -32,58 +32,62 @@ def compared_fields(kind: HostKind, *, is_one_host: bool) -> list[str]:
     """Return the fields whose difference is a change. Inodes, process ids and times always differ between hosts."""
     return [
         name
-        for name, each in kind.fields.items()
-        if not each.is_gauge and (is_one_host or is_shared(each.sql) or name in kind.identity)
+        for name, host_field in kind.fields.items()
+        if not host_field.is_gauge and (is_one_host or is_shared(host_field.sql) or name in kind.identity)
     ]
 
 
-def _values(item: Document, names: Sequence[str]) -> tuple[object, ...]:
+def _get_field_values(item: Document, names: Sequence[str]) -> tuple[object, ...]:
     return tuple(map(item.get, names))
 
 
-def _label(kind: HostKind, item: Document) -> str:
+def _format_label(kind: HostKind, item: Document) -> str:
     if kind.name == "ports":
         address = item.get("local.ip", "")
         return f"{item.get('protocol', '')} {f'[{address}]' if ':' in address else address}:{item.get('local.port', '')}"
     return "\\".join(item[name] for name in (kind.identity[0], "value.name") if name in item)
 
 
-def _change(
+def _describe_change(
     kind: HostKind, compared: Sequence[str], before: Document | None, after: Document | None
 ) -> Document:
     fields = [name for name in compared if before.get(name) != after.get(name)] if before and after else []
     return {
         "kind": kind.name,
         "change": "added" if before is None else "removed" if after is None else "changed",
-        "name": _label(kind, after or before or {}),
+        "name": _format_label(kind, after or before or {}),
         "fields": fields,
         "before": before,
         "after": after,
     }
 
 
-def differences(
+def diff_rows(
     kind: HostKind, before: Iterable[RowVersion], after: Iterable[RowVersion], *, is_one_host: bool
 ) -> list[Document]:
     """Return the changes from one set of rows to another, by name."""
     compared = compared_fields(kind, is_one_host=is_one_host)
-    sides = [{_values(row.item, compared): row.item for row in rows} for rows in (before, after)]
+    sides = [{_get_field_values(row.item, compared): row.item for row in rows} for rows in (before, after)]
     things: dict[object, tuple[list[Document], list[Document]]] = defaultdict(lambda: ([], []))
     for place, side in enumerate(sides):
         for values, item in side.items():
             if values not in sides[1 - place]:
-                things[_values(item, kind.identity)][place].append(item)
-    found = (_change(kind, compared, *pair) for both in things.values() for pair in zip_longest(*both))
-    return sorted(found, key=lambda change: change["name"])
+                things[_get_field_values(item, kind.identity)][place].append(item)
+    changes = (
+        _describe_change(kind, compared, *pair) for both in things.values() for pair in zip_longest(*both)
+    )
+    return sorted(changes, key=lambda change: change["name"])
 
 
-def timeline(
+def build_timeline(
     kind: HostKind, ended: Iterable[RowVersion], began: Iterable[RowVersion]
 ) -> Iterator[tuple[int, Document]]:
     """Yield the changes of one host with their moments, in no order."""
     compared = compared_fields(kind, is_one_host=True)
-    for moment, before, after in _replacements(kind, ended, began):
-        change = _change(kind, compared, before.item if before else None, after.item if after else None)
+    for moment, before, after in _find_replacements(kind, ended, began):
+        change = _describe_change(
+            kind, compared, before.item if before else None, after.item if after else None
+        )
         if change["fields"] or change["change"] != "changed":
             yield moment, change
 
@@ -91,7 +95,7 @@ def timeline(
 _Replacement = tuple[int, RowVersion | None, RowVersion | None]
 
 
-def _replacements(
+def _find_replacements(
     kind: HostKind, ended: Iterable[RowVersion], began: Iterable[RowVersion]
 ) -> Iterator[_Replacement]:
     old, new = {(row.until, row.key): row for row in ended}, {(row.since, row.key): row for row in began}
@@ -101,7 +105,7 @@ def _replacements(
         if before and after:
             yield moment, before, after
             continue
-        halves = waiting[_values((before or new[place]).item, kind.identity)]
+        halves = waiting[_get_field_values((before or new[place]).item, kind.identity)]
         first, second = (before or halves[-1][1], after or halves[-1][2]) if halves else (None, None)
         if first and second and _is_replaced(first, second):
             yield halves.pop()[0], first, second

@@ -94,9 +94,11 @@ _PREFIX = re.compile(
 )
 
 
-def _fields(table: HostTable, *, without: str = "", gauges: str = "", **renamed: str) -> dict[str, HostField]:
+def _make_fields(
+    table: HostTable, *, without: str = "", gauges: str = "", **renamed: str
+) -> dict[str, HostField]:
     """Return a field for each column. Without a new name in `renamed`, `os_name` becomes `os.name`."""
-    found = {}
+    fields = {}
     for column, cell in table.columns.items():
         name = renamed.get(column) or _PREFIX.sub(r"\1.", column)
         sql = f'{"c" if column in table.shared else "r"}."{column}"'
@@ -104,50 +106,50 @@ def _fields(table: HostTable, *, without: str = "", gauges: str = "", **renamed:
             sql = f"iif({sql} > {_ABOVE[column]}, {sql}, NULL)"
         kind = FieldKind.DATE if name in _DATES else FieldKind.TEXT if cell is str else FieldKind.NUMBER
         if column not in without.split():
-            found[name] = HostField(sql, kind, is_gauge=column in (*table.gauges, *gauges.split()))
-    return found
+            fields[name] = HostField(sql, kind, is_gauge=column in (*table.gauges, *gauges.split()))
+    return fields
 
 
-def _scan_end(table: HostTable) -> str:
+def _scan_end_sql(table: HostTable) -> str:
     return f"(SELECT scan_end FROM host_tables WHERE agent = r.agent AND name = '{table.name}')"
 
 
-def scan_time(table: HostTable) -> HostField:
+def scan_time_field(table: HostTable) -> HostField:
     """Return the time at which the agent last confirmed a row; only the newest scan is known."""
-    return time_field(f"max(r.since, coalesce(nullif(min({_scan_end(table)}, :at), :at), 0))")
+    return time_field(f"max(r.since, coalesce(nullif(min({_scan_end_sql(table)}, :at), :at), 0))")
 
 
-def _kind(
+def _make_kind(
     name: str, table: HostTable, identity: str, *, action: str = INVENTORY_READ, **options: str
 ) -> HostKind:
-    return HostKind(name, (table,), tuple(identity.split()), _fields(table, **options), action)
+    return HostKind(name, (table,), tuple(identity.split()), _make_fields(table, **options), action)
 
 
-def _never_null(column: str) -> HostField:
+def _non_null_field(column: str) -> HostField:
     return HostField(f"coalesce(c.{column}, '')")
 
 
-def _files() -> HostKind:
+def _make_files_kind() -> HostKind:
     hashes = {f"hash_{name}": name for name in ("md5", "sha1", "sha256")}
-    fields = _fields(
+    fields = _make_fields(
         tables.FILES, path="file", user_name="uname", group_name="gname", timestamp="date", **hashes
     )
-    fields["attributes"] = _never_null("attributes")
+    fields["attributes"] = _non_null_field("attributes")
     fields["changes"] = HostField("r.changes", FieldKind.NUMBER, is_gauge=True)
     return HostKind("files", tables.FIM_TABLES, ("file", "arch", "value.name"), fields, "syscheck:read")
 
 
-def _checks() -> HostKind:
+def _make_checks_kind() -> HostKind:
     types = "file directory registry command process numeric".split()
     cases = " ".join(f"WHEN '{name[0]}' THEN '{name}'" for name in types)
     more = {
-        "reason": _never_null("reason"),
+        "reason": _non_null_field("reason"),
         "compliance.key": HostField("e.key", within="c.compliance"),
         "compliance.value": HostField("e.atom", within="c.compliance"),
         "rules.type": HostField(f"CASE substr(e.atom, 1, 1) {cases} END", within="c.rules"),
         "rules.rule": HostField("e.atom", within="c.rules"),
     }
-    kind = _kind(
+    kind = _make_kind(
         "checks",
         tables.SCA_CHECKS,
         "title policy_id id",
@@ -157,18 +159,18 @@ def _checks() -> HostKind:
     return kind.with_fields(**more)
 
 
-def _policies() -> HostKind:
+def _make_policies_kind() -> HostKind:
     names = {"passed": "pass", "failed": "fail", "start_time": "start_scan", "end_time": "end_scan"}
-    kind = _kind(
+    kind = _make_kind(
         "policies", tables.SCA_POLICIES, "policy_id", action="sca:read", without="file hash scan_id", **names
     )
     return kind.with_fields(score=HostField("CAST(r.score AS INTEGER)", FieldKind.NUMBER))
 
 
-def _rootcheck() -> HostKind:
+def _make_rootcheck_kind() -> HostKind:
     last = f"min(r.date_last, :at / {SECOND})"
-    is_solved = f"{last} <= min({_scan_end(tables.ROOTCHECK)}, :at) / {SECOND} - {SOLVED_AFTER_S}"
-    return _kind("rootcheck", tables.ROOTCHECK, "log", action="rootcheck:read").with_fields(
+    is_solved = f"{last} <= min({_scan_end_sql(tables.ROOTCHECK)}, :at) / {SECOND} - {SOLVED_AFTER_S}"
+    return _make_kind("rootcheck", tables.ROOTCHECK, "log", action="rootcheck:read").with_fields(
         date_first=replace(SINCE, zone="Z"),
         date_last=replace(SINCE, sql=last, zone="Z"),
         status=HostField(f"iif({is_solved}, 'solved', 'outstanding')", is_gauge=True),
@@ -178,14 +180,14 @@ def _rootcheck() -> HostKind:
 KINDS = {
     kind.name: kind
     for kind in (
-        _kind("os", tables.OSINFO, "os.name", without="os_patch", os_release="os_release"),
-        _kind("hardware", tables.HWINFO, "cpu.name"),
-        _kind("packages", tables.PACKAGES, "name architecture format", groups="section").with_fields(
-            format=_never_null("format"), location=_never_null("location")
+        _make_kind("os", tables.OSINFO, "os.name", without="os_patch", os_release="os_release"),
+        _make_kind("hardware", tables.HWINFO, "cpu.name"),
+        _make_kind("packages", tables.PACKAGES, "name architecture format", groups="section").with_fields(
+            format=_non_null_field("format"), location=_non_null_field("location")
         ),
-        _kind("hotfixes", tables.HOTFIXES, "hotfix"),
-        _kind("processes", tables.PROCESSES, "name cmd argvs"),
-        _kind(
+        _make_kind("hotfixes", tables.HOTFIXES, "hotfix"),
+        _make_kind("processes", tables.PROCESSES, "name cmd argvs"),
+        _make_kind(
             "ports",
             tables.PORTS,
             "local.port protocol local.ip",
@@ -193,22 +195,22 @@ KINDS = {
             tx_queue="tx_queue",
             rx_queue="rx_queue",
         ),
-        _kind("netiface", tables.NETWORK_IFACE, "name"),
-        _kind("netproto", tables.NETWORK_PROTOCOL, "iface type", without="metric"),
-        _kind("netaddr", tables.NETWORK_ADDRESS, "address iface").with_fields(
+        _make_kind("netiface", tables.NETWORK_IFACE, "name"),
+        _make_kind("netproto", tables.NETWORK_PROTOCOL, "iface type", without="metric"),
+        _make_kind("netaddr", tables.NETWORK_ADDRESS, "address iface").with_fields(
             proto=HostField("iif(c.proto, 'ipv6', 'ipv4')")
         ),
-        _kind("users", tables.USERS, "user.name", gauges="process_pid", process_pid="process_pid"),
-        _kind("groups", tables.GROUPS, "group.name"),
-        _kind("services", tables.SERVICES, "service.id file.path"),
-        _kind(
+        _make_kind("users", tables.USERS, "user.name", gauges="process_pid", process_pid="process_pid"),
+        _make_kind("groups", tables.GROUPS, "group.name"),
+        _make_kind("services", tables.SERVICES, "service.id file.path"),
+        _make_kind(
             "browser_extensions", tables.BROWSER_EXTENSIONS, "package.name browser.name browser.profile_path"
         ),
-        _files(),
-        _policies(),
-        _checks(),
-        _rootcheck(),
-        _kind(
+        _make_files_kind(),
+        _make_policies_kind(),
+        _make_checks_kind(),
+        _make_rootcheck_kind(),
+        _make_kind(
             "ciscat",
             tables.CISCAT,
             "benchmark profile",

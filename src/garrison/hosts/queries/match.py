@@ -42,13 +42,13 @@ class VersionBound(NamedTuple):
         if "-" not in self.version:
             installed = installed.rsplit("-", 1)[0]
         try:
-            keys = [version_key(package_format, each) for each in (installed, self.version)]
+            keys = [version_key(package_format, version) for version in (installed, self.version)]
         except UnorderedVersion:  # an odd version must not hide a host from both `<` and `>=`
-            keys = [_loose_key(each) for each in (installed, self.version)]
+            keys = [_loose_version_key(version) for version in (installed, self.version)]
         return bool(_COMPARISONS[self.op](*keys))
 
 
-def _loose_key(version: str) -> bytes:
+def _loose_version_key(version: str) -> bytes:
     return rpm_key(re.sub("[^A-Za-z0-9~]", ".", version[:MAX_VERSION_CHARACTERS]) or ".")
 
 
@@ -57,7 +57,7 @@ def require_match(selection: RowSelection, text: str) -> list[VersionBound]:
     kind, bounds = selection.kind, list[VersionBound]()
     named = kind.fields[kind.identity[0]].sql
     if kind.name == "packages":
-        text, bounds = _package(text)
+        text, bounds = _parse_package_query(text)
     if kind.name == "ports":
         selection.require_listening()
         if not re.fullmatch(r"[0-9*]{1,7}", text := text.strip()) or (text.isdigit() and int(text) > 0xFFFF):
@@ -81,7 +81,7 @@ def require_match(selection: RowSelection, text: str) -> list[VersionBound]:
     return bounds
 
 
-def _package(text: str) -> tuple[str, list[VersionBound]]:
+def _parse_package_query(text: str) -> tuple[str, list[VersionBound]]:
     name, *rest = (part.strip(" ,") for part in _OPERATOR.split(text))
     bounds = [VersionBound(*pair) for pair in zip(rest[::2], rest[1::2], strict=True)]
     if not name or not all(op in _COMPARISONS and _VERSION.fullmatch(version) for op, version in bounds):

@@ -13,7 +13,7 @@ from datetime import datetime
 from garrison.hosts.queries.kinds import HostField, HostKind
 from garrison.hosts.tables import Cell
 from garrison.query.checks import FieldKind
-from garrison.query.list_filter import checks_for
+from garrison.query.list_filter import make_clause_compiler
 from garrison.query.sql import SQLITE, SqlField, Statement, sql_condition
 from garrison.query.syntax import DATABASE_LIST, AndCondition, Condition, Dialect
 
@@ -36,7 +36,7 @@ class RowSelection:
 
     def require(self, condition: Condition, at: datetime, dialect: Dialect = DATABASE_LIST) -> None:
         """Keep the rows that match a query; `at` is the present time. Errors 1407, 1408, 1412."""
-        check_of = checks_for(self.kind.types, dialect, at)
+        check_of = make_clause_compiler(self.kind.types, dialect, at)
         for part in condition.parts if isinstance(condition, AndCondition) else (condition,):
             text, values = sql_condition(
                 part, check_of, lambda name: _sql_field(self.kind.fields[name], dialect), SQLITE
@@ -49,7 +49,9 @@ class RowSelection:
     def require_text(self, search: str, fields: Iterable[HostField]) -> None:
         """Keep the rows with the text in one of the fields; with a leading `-` the other rows."""
         like = self.like(["", search.removeprefix("-"), ""])
-        holds = " OR ".join(_of_any_element(each, f"{each.shown} {like}") for each in fields)
+        holds = " OR ".join(
+            _of_any_element(host_field, f"{host_field.shown} {like}") for host_field in fields
+        )
         self.conditions.append(f"({holds}) IS {'NOT ' * search.startswith('-')}TRUE")
 
     def require_listening(self) -> None:

@@ -51,17 +51,17 @@ MAX_ENTRIES = 16
 # one rule covers a new node, a long absence, a damaged file, a restored backup, and an engine that lost its data.
 
 
-def continues(position: LogPosition, span: LogSpan) -> bool:
+def can_continue_from(position: LogPosition, span: LogSpan) -> bool:
     """Return True when the log has all entries after the position."""
     return position.log == span.id and position.sequence >= span.first - 1
 
 
 def next_sequence(position: LogPosition, span: LogSpan) -> int:
     """Return the next entry that a store can apply."""
-    return position.sequence + 1 if continues(position, span) else span.first
+    return position.sequence + 1 if can_continue_from(position, span) else span.first
 
 
-def better_nodes(own: LogPosition, others: Mapping[str, LogPosition], span: LogSpan) -> list[str]:
+def rank_snapshot_sources(own: LogPosition, others: Mapping[str, LogPosition], span: LogSpan) -> list[str]:
     """Return the nodes whose stores will be more complete than this one, the best first."""
 
     def reach(position: LogPosition) -> int:
@@ -131,7 +131,7 @@ class HostReplica:
         self.problem = ""
 
     @handler
-    async def _position(self, request: ShowHostPosition) -> LogPosition:
+    async def _get_position(self, request: ShowHostPosition) -> LogPosition:
         return self.position
 
     async def reach(self, sequence: int, within_s: float) -> bool:
@@ -147,16 +147,16 @@ class HostReplica:
     async def run(self, stop: Stop) -> None:
         """Follow the log until `stop`."""
         try:
-            (await first_of(stop.wait(), self._listen(stop), self._follow(stop))).result()
+            (await first_of(stop.wait(), self._listen_for_appends(stop), self._follow_log(stop))).result()
         finally:
             self.snapshots.expire(is_ending=True)
             await self._writer.end()
 
-    async def _listen(self, stop: Stop) -> None:
+    async def _listen_for_appends(self, stop: Stop) -> None:
         async for _ in self._link.subscribe(APPENDED, stop):
             self.wakeup.set()
 
-    async def _follow(self, stop: Stop) -> None:
+    async def _follow_log(self, stop: Stop) -> None:
         while not stop.is_set():
             self.snapshots.expire()
             try:
@@ -177,9 +177,9 @@ class HostReplica:
 
     async def step(self) -> bool:
         """Apply some entries; return True when there are more. Raises `CoordinationError` or `StoreError`."""
-        await self._open()
+        await self._open_store()
         span = self._span = await self._entries.span()
-        is_adrift = bool(span.id) and not continues(self.position, span)
+        is_adrift = bool(span.id) and not can_continue_from(self.position, span)
         if is_adrift or self._clock.monotonic() >= self._compare_at:
             if await self._copy_better_store(span):
                 return True
@@ -194,10 +194,12 @@ class HostReplica:
         first = next_sequence(self.position, span)
         last = min(span.last, first + MAX_ENTRIES - 1)
         if self._is_rewound(span) or is_adrift or first <= last:
-            found = await run_all(*map(self._entries.read, range(first, last + 1)), name="hosts.read")
-            if None in found and await self._entries.span() != span:
+            entries = await run_all(*map(self._entries.read, range(first, last + 1)), name="hosts.read")
+            if None in entries and await self._entries.span() != span:
                 return True  # otherwise the engine has lost the entry for good
-            await self._order(ApplyEntries(span.id, last, [each for each in found if each is not None]))
+            await self._send_writer_command(
+                ApplyEntries(span.id, last, [entry for entry in entries if entry is not None])
+            )
         if last >= span.last:
             self._path.with_name(REPAIRING).unlink(missing_ok=True)
         return last < span.last
@@ -212,20 +214,20 @@ class HostReplica:
         """True from a reader's report of damage until the store is checked or rebuilt."""
         return any(self._path.with_name(mark).exists() for mark in (SUSPECT, REPAIRING))
 
-    async def _open(self) -> None:
+    async def _open_store(self) -> None:
         if (suspect := self._path.with_name(SUSPECT)).exists():
             try:
                 if self._path.exists():
-                    await self._order(CheckStore())
+                    await self._send_writer_command(CheckStore())
             finally:
                 suspect.unlink(missing_ok=True)
         if (restored := self._path.with_name(RESTORED)).exists():
-            await self._order(OpenStore(str(restored)))
+            await self._send_writer_command(OpenStore(str(restored)))
         elif not self._path.exists():
             await self._writer.end()
             self.position = LogPosition()
         elif not self._writer.is_started:
-            await self._order(OpenStore())
+            await self._send_writer_command(OpenStore())
 
     def _is_rewound(self, span: LogSpan) -> bool:
         """Return True when the log stays behind the store, because the engine was reset to an older state."""
@@ -242,21 +244,21 @@ class HostReplica:
         positions, faults = (await gather_answers(asked)).answers, []
         if (await self._entries.span()).id != span.id:
             raise CoordinationError("the log is new")
-        for node in better_nodes(self.position, positions, span):
+        for node in rank_snapshot_sources(self.position, positions, span):
             self.problem = self.problem or f"the host states are being copied from {node}"
             try:
                 copy = await self.snapshots.fetch(node)
             except (CoordinationError, Refused, OSError) as error:
                 faults.append(f"the copy from {node} failed: {error}")
                 continue
-            await self._order(OpenStore(str(copy)))
+            await self._send_writer_command(OpenStore(str(copy)))
             log.info("The host states were copied from %s.", node)
             return True
         if faults:
             raise StoreError(str(self._path), faults[0])
         return False
 
-    async def _order(self, order: WriterCommand) -> None:
+    async def _send_writer_command(self, order: WriterCommand) -> None:
         reply = await self._writer.ask(order)
         self.position = reply.position
         self._advanced.set()

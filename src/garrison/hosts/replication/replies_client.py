@@ -10,7 +10,7 @@ from garrison.core.clock import Clock
 from garrison.core.limits.rate import RateLimit, WindowLimit
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, Wakeup, run_all
-from garrison.hosts.schema import SECOND, agent_text, moment_of
+from garrison.hosts.schema import SECOND, format_agent_id, to_timestamp_us
 from garrison.hosts.store.batch import BatchOutcome
 from garrison.wire.control import encode_assessment_request
 
@@ -57,7 +57,7 @@ class HostReplies:
 
     def take(self, outcome: BatchOutcome) -> None:
         """Take the outcome of any node's batch."""
-        age_s = (moment_of(self._clock.now()) - outcome.moment) / SECOND
+        age_s = (to_timestamp_us(self._clock.now()) - outcome.moment) / SECOND
         is_own = outcome.sender == self._name and age_s < MAX_ANSWER_AGE_S
         for agent, policy, is_complete in outcome.policies:
             if is_complete:
@@ -68,9 +68,9 @@ class HostReplies:
                 self.dropped["answers"] += 1
         if is_own:
             for agent, message in outcome.answers:
-                self._queue(agent, message)
+                self._enqueue_message(agent, message)
             for agent, fault in outcome.faults.items():
-                self.report(agent_text(agent), fault)
+                self.report(format_agent_id(agent), fault)
 
     def report(self, agent: str, fault: str) -> None:
         """Log the first fault of an agent in a day."""
@@ -97,19 +97,19 @@ class HostReplies:
         for sync in stalled:
             due, pause_s = known.get(sync, (now, STALLED_S))
             if due <= now and room:
-                self._queue(*sync[:2])
+                self._enqueue_message(*sync[:2])
                 due, pause_s, room = now + 2 * pause_s, 2 * pause_s, room - 1
             self._resumed[sync] = due, pause_s
 
     def request_results(self) -> None:
         """Request the results that are still missing after DUMP_AFTER_S."""
         now = self._clock.monotonic()
-        for agent, policy in [each for each, due in self._dumps.items() if due <= now]:
+        for agent, policy in [key for key, due in self._dumps.items() if due <= now]:
             del self._dumps[agent, policy]
-            if ":" not in policy and not self._dump_limit.take(agent_text(agent), now):
-                self._queue(agent, encode_assessment_request(policy, is_first=False))
+            if ":" not in policy and not self._dump_limit.take(format_agent_id(agent), now):
+                self._enqueue_message(agent, encode_assessment_request(policy, is_first=False))
 
-    def _queue(self, agent: int, message: bytes) -> None:
+    def _enqueue_message(self, agent: int, message: bytes) -> None:
         if self._waiting_bytes < MAX_WAITING_BYTES:  # otherwise the agent's next check gets the answer
             self._waiting.append((agent, message))
             self._waiting_bytes += len(message)
@@ -121,11 +121,12 @@ class HostReplies:
         """Send the answers until `stop`."""
         while await self._wakeup.wait(stop):
             await run_all(
-                *(self._drain() for _ in range(min(MAX_AT_ONCE, len(self._waiting)))), name="hosts.answer"
+                *(self._send_queued_messages() for _ in range(min(MAX_AT_ONCE, len(self._waiting)))),
+                name="hosts.answer",
             )
 
-    async def _drain(self) -> None:
+    async def _send_queued_messages(self) -> None:
         while self._waiting:
             agent, message = self._waiting.popleft()
             self._waiting_bytes -= len(message)
-            await self._send(agent_text(agent), message)
+            await self._send(format_agent_id(agent), message)

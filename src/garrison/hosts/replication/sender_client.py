@@ -15,7 +15,7 @@ from garrison.core.entropy import Entropy
 from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, Wakeup, pause
-from garrison.hosts.schema import SECOND, moment_of
+from garrison.hosts.schema import SECOND, to_timestamp_us
 from garrison.hosts.store.batch import (
     MAX_BATCH_BYTES,
     MAX_MESSAGE_BYTES,
@@ -144,7 +144,7 @@ class BatchSender:
         """Return the sequence of a batch with these changes, which follows all messages so far."""
         async with self._turn:
             await self._flush()
-            return await self._append(self._entry(changes, moment_of(self._clock.now())))
+            return await self._append(self._encode_next_entry(changes, to_timestamp_us(self._clock.now())))
 
     async def _flush(self) -> None:
         left = len(self.intake)
@@ -152,10 +152,12 @@ class BatchSender:
             if not self._unconfirmed:
                 at, messages = self.intake.take()
                 left -= len(messages)
-                self._unconfirmed = self._entry(HostBatch(messages=messages), int(at * SECOND) + 1)
+                self._unconfirmed = self._encode_next_entry(
+                    HostBatch(messages=messages), int(at * SECOND) + 1
+                )
             await self._append(self._unconfirmed)
             self._unconfirmed = b""
 
-    def _entry(self, batch: HostBatch, moment: int) -> bytes:
+    def _encode_next_entry(self, batch: HostBatch, moment: int) -> bytes:
         self._number += 1
         return encode_host_batch(replace(batch, sender=self._name, number=self._number, moment=moment))

@@ -29,7 +29,14 @@ from garrison.hosts.reader import RunningSync, TableFacts, read_hosts
 from garrison.hosts.replication.replica_sync import APPENDED, HostReplica
 from garrison.hosts.replication.replies_client import STALLED_S, HostReplies
 from garrison.hosts.replication.sender_client import BatchSender
-from garrison.hosts.schema import SECOND, agent_number, agent_text, moment_of, store_path, time_of
+from garrison.hosts.schema import (
+    SECOND,
+    agent_number,
+    format_agent_id,
+    from_timestamp_us,
+    store_path,
+    to_timestamp_us,
+)
 from garrison.hosts.store.batch import HostBatch, decode_host_batch
 from garrison.hosts.store.upkeep_store import PRUNE_STEPS
 from garrison.hosts.tables import FIM_TABLES, INVENTORY_TABLES, TABLES, HostTable
@@ -86,7 +93,7 @@ class HostStates:
         self._deps = deps
         self._log = EngineLog(link, "hosts", deps.entropy)
         self._replies = HostReplies(link.node_name, deps.send, clock)
-        self._sender = BatchSender(link.node_name, self._append, clock, deps.entropy)
+        self._sender = BatchSender(link.node_name, self._append_entry, clock, deps.entropy)
         self._removed: list[int] = []
         self._unordered: dict[str, float] = {}
         """Removals that this node saw while it was not the master, each with the time to forget it."""
@@ -105,9 +112,9 @@ class HostStates:
         damage = "the host states on this node are damaged and being repaired: ask another node meanwhile"
         texts = self.replica.problem, self._sender.problem, self._overload, self._replies.problem()
         found = [text for text in (damage if self.replica.is_damaged else "", *texts) if text]
-        if self.moment > moment_of(self._deps.clock.now()) + _DAY * SECOND:
+        if self.moment > to_timestamp_us(self._deps.clock.now()) + _DAY * SECOND:
             found.append(
-                f"the host states are dated {time_of(self.moment):%Y-%m-%d}: check the clocks of all nodes"
+                f"the host states are dated {from_timestamp_us(self.moment):%Y-%m-%d}: check the clocks of all nodes"
             )
         return found
 
@@ -123,11 +130,11 @@ class HostStates:
             self._replies.report(agent, f"a message of queue {queue} is ignored, because {error.reason}")
         self._sender.wakeup.set()
 
-    async def take_restricted(self, node: str, entry: bytes) -> None:
+    async def append_from_restricted_node(self, node: str, entry: bytes) -> None:
         """Append the messages of a restricted node's own agents. Its orders and its time are ignored."""
         deps = self._deps
         messages = [
-            (agent_text(agent), queue, text) for agent, queue, text in decode_host_batch(entry).messages
+            (format_agent_id(agent), queue, text) for agent, queue, text in decode_host_batch(entry).messages
         ]
         if any(deps.node_of(agent) != node for agent, _, _ in messages):
             await deps.clock.sleep(STATUS_WITHIN_S)
@@ -144,7 +151,9 @@ class HostStates:
             raise Refused("A restricted node has no host states: ask a node that holds the key", 4000)
         names = [table.name for table in tables]
         for some in batched(agents, MAX_ORDERED):
-            if not await self._order(HostBatch(cleared=[(agent, name) for agent in some for name in names])):
+            if not await self._apply_changes(
+                HostBatch(cleared=[(agent, name) for agent in some for name in names])
+            ):
                 raise CoordinationError(
                     "the cluster has taken the change, but this node has not applied it yet"
                 )
@@ -161,13 +170,13 @@ class HostStates:
 
     async def run(self, stop: Stop) -> None:
         """Run until `stop`."""
-        duties = [self._sender.run(stop), self._replies.run(stop), self._rounds(stop)]
+        duties = [self._sender.run(stop), self._replies.run(stop), self._run_periodic_work(stop)]
         if not isinstance(self._deps.link, GatewayLink):
             duties += [self.replica.run(stop), self._resume_syncs(stop)]
         (await first_of(stop.wait(), *duties)).result()
         await self._sender.finish(FINISH_WITHIN_S)
 
-    async def _append(self, entry: bytes) -> int:
+    async def _append_entry(self, entry: bytes) -> int:
         link = self._deps.link
         if isinstance(link, GatewayLink):
             await link.ask(PassHostStates(entry))
@@ -179,12 +188,12 @@ class HostStates:
             await self.replica.reach(sequence - MAX_LEAD, APPLIED_WITHIN_S)
         return sequence
 
-    async def _order(self, changes: HostBatch) -> bool:
+    async def _apply_changes(self, changes: HostBatch) -> bool:
         sequence = await self._sender.order(changes)
         self.replica.wakeup.set()
         return await self.replica.reach(sequence, APPLIED_WITHIN_S)
 
-    async def _rounds(self, stop: Stop) -> None:
+    async def _run_periodic_work(self, stop: Stop) -> None:
         clock, intake = self._deps.clock, self._sender.intake
         upkeep_at = clock.monotonic() + UPKEEP_EVERY_S
         while not stop.is_set():
@@ -198,7 +207,7 @@ class HostStates:
                 )
                 log.warning("%s", self._overload)
             try:
-                await self._end_removed()
+                await self._retire_removed_agents()
                 if clock.monotonic() >= upkeep_at and self.moment and self._deps.may_delete():
                     upkeep_at = clock.monotonic() + UPKEEP_EVERY_S
                     await self.upkeep()
@@ -214,7 +223,7 @@ class HostStates:
             if (moment := self.moment) == idle_at or not self.replica.is_current or self._sender.problem:
                 continue
             try:
-                syncs, stalled = await asyncio.to_thread(self._stalled_syncs)
+                syncs, stalled = await asyncio.to_thread(self._find_stalled_syncs)
             except StoreError as error:
                 log.debug("Stalled synchronizations are resumed later: %s", error)
                 continue
@@ -222,19 +231,19 @@ class HostStates:
             trusted, is_master = set(deps.peers()), deps.may_delete()
             own = []
             for sync in stalled:
-                node, session = deps.node_of(agent := agent_text(sync.agent)), deps.session_of(agent)
+                node, session = deps.node_of(agent := format_agent_id(sync.agent)), deps.session_of(agent)
                 if session and (node == deps.link.node_name or (is_master and node not in trusted)):
                     own.append((sync.agent, sync.request, session))
             self._replies.resume(own)
 
-    def _stalled_syncs(self) -> tuple[int, list[RunningSync]]:
+    def _find_stalled_syncs(self) -> tuple[int, list[RunningSync]]:
         """Return the number of running synchronizations, and those whose module has sent nothing for STALLED_S."""
-        since = moment_of(self._deps.clock.now()) - int(STALLED_S * SECOND)
+        since = to_timestamp_us(self._deps.clock.now()) - int(STALLED_S * SECOND)
         with read_hosts(self.path) as hosts:
             syncs = [sync for sync in hosts.running_syncs() if sync.request]
             recent = hosts.changed_tables((*INVENTORY_TABLES, *FIM_TABLES), since)
         active: list[TableFacts | RunningSync] = [*recent, *(sync for sync in syncs if sync.active > since)]
-        busy = {(each.agent, each.table in FIM_TABLES) for each in active}
+        busy = {(activity.agent, activity.table in FIM_TABLES) for activity in active}
         return len(syncs), [sync for sync in syncs if (sync.agent, sync.table in FIM_TABLES) not in busy]
 
     async def _take_over_removals(self) -> None:
@@ -244,15 +253,17 @@ class HostStates:
             await deps.clock.sleep(ELECTION_POLL_S if self._unordered else ROUND_S)
             now = deps.clock.monotonic()
             self._unordered = {agent: end for agent, end in self._unordered.items() if end > now}
-        self._removed += [agent_number(each) for each in self._unordered if not deps.is_registered(each)]
+        self._removed += [
+            agent_number(identity) for identity in self._unordered if not deps.is_registered(identity)
+        ]
         self._unordered.clear()
 
-    async def _end_removed(self) -> None:
+    async def _retire_removed_agents(self) -> None:
         """Move the rows of removed agents into the history. Erase them where another agent can get the id."""
         while some := self._removed[:MAX_RETIRED]:
-            kept = [agent for agent in some if self._deps.is_reserved(agent_text(agent))]
+            kept = [agent for agent in some if self._deps.is_reserved(format_agent_id(agent))]
             erased = [agent for agent in some if agent not in kept]
-            await self._order(
+            await self._apply_changes(
                 HostBatch(cleared=[(agent, name) for agent in kept for name in TABLES], erased=erased)
             )
             del self._removed[: len(some)]
@@ -260,24 +271,24 @@ class HostStates:
     async def upkeep(self) -> None:
         """End the agents whose removal was missed, and delete old history once a day."""
         deps = self._deps
-        agents, pruned_until = await asyncio.to_thread(self._survey)
+        agents, pruned_until = await asyncio.to_thread(self._read_store_summary)
         retired = {}
         for agent, (rows, changed) in agents.items():
-            if deps.is_registered(identity := agent_text(agent)):
+            if deps.is_registered(identity := format_agent_id(agent)):
                 continue
             if rows or not deps.is_reserved(identity):
                 self.remove(identity)
             else:
                 retired[agent] = changed
-        await self._end_removed()
-        kept_since = min(self.moment, moment_of(deps.clock.now())) - self._max_age_s * SECOND
+        await self._retire_removed_agents()
+        kept_since = min(self.moment, to_timestamp_us(deps.clock.now())) - self._max_age_s * SECOND
         expired = [agent for agent, changed in retired.items() if changed <= kept_since]
         for some in batched(expired, MAX_ORDERED):
-            await self._order(HostBatch(erased=list(some)))
+            await self._apply_changes(HostBatch(erased=list(some)))
         if kept_since - pruned_until >= _DAY * SECOND:
             for step in PRUNE_STEPS:
-                await self._order(HostBatch(pruned=step, kept_since=kept_since))
+                await self._apply_changes(HostBatch(pruned=step, kept_since=kept_since))
 
-    def _survey(self) -> tuple[dict[int, tuple[int, int]], int]:
+    def _read_store_summary(self) -> tuple[dict[int, tuple[int, int]], int]:
         with read_hosts(self.path) as hosts:
             return hosts.sizes(), hosts.kept_since

@@ -76,13 +76,13 @@ class HostSnapshots:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
         try:
             with path.open("wb") as file:
-                await self._receive(node, file)
+                await self._receive_snapshot(node, file)
         except BaseException:
             path.unlink(missing_ok=True)
             raise
         return path
 
-    async def _receive(self, node: str, file: BinaryIO) -> None:
+    async def _receive_snapshot(self, node: str, file: BinaryIO) -> None:
         size, until = 0, self._clock.monotonic() + MAX_MAKING_S
 
         async def move(offset: int, length: int, timeout_s: float) -> Chunk:
@@ -93,7 +93,7 @@ class HostSnapshots:
                 piece = await call_node(self._link, node, question, timeout_s + HELD_S)
             if not size:
                 size, transfer.sha256 = piece.size, piece.sha256
-                self._require_room(3 * size)  # the file, the write-ahead log, and the store
+                self._require_disk_space(3 * size)  # the file, the write-ahead log, and the store
             if piece.size != size or not size:
                 raise CoordinationError("the pieces of its snapshot do not fit together")
             return Chunk(piece.data, size)
@@ -103,17 +103,17 @@ class HostSnapshots:
         )
         await self._link.transfers.run(transfer, lambda data: asyncio.to_thread(file.write, data))
 
-    def _require_room(self, size_bytes: int) -> None:
+    def _require_disk_space(self, size_bytes: int) -> None:
         if shutil.disk_usage(self._path.parent).free < size_bytes:
             raise OSError(f"{self._link.node_name} needs {size_bytes >> 20} MB of free disk")
 
     @handler
-    async def _read(self, request: ReadHostSnapshot) -> SnapshotChunk:
+    async def _read_chunk(self, request: ReadHostSnapshot) -> SnapshotChunk:
         self.expire()
         if not request.offset and request.node in self._offered and self._offered[request.node].is_read:
-            self._drop(request.node)
+            self._drop_snapshot(request.node)
         if not request.offset and request.node not in self._offered and len(self._offered) < MAX_OFFERED:
-            making = start(asyncio.to_thread(self._make), name="hosts.snapshot")
+            making = start(asyncio.to_thread(self._create_snapshot), name="hosts.snapshot")
             self._offered[request.node] = _OfferedSnapshot(making)
         if (offered := self._offered.get(request.node)) is None:
             raise Refused("it has no snapshot for this node now")
@@ -125,16 +125,16 @@ class HostSnapshots:
             data = os.pread(file.fileno(), request.length or PIECE_BYTES, request.offset)
             piece = SnapshotChunk(os.fstat(file.fileno()).st_size, data, sha256)
         except (OSError, StoreError) as error:
-            self._drop(request.node)
+            self._drop_snapshot(request.node)
             raise Refused(f"it cannot make a snapshot: {error}") from error
         offered.is_read |= request.offset + len(piece.data) >= piece.size
         return piece
 
-    def _make(self) -> tuple[BinaryIO, str]:
+    def _create_snapshot(self) -> tuple[BinaryIO, str]:
         """Return a snapshot and its checksum. The file has no name, so that it disappears with this process."""
         path = self._path.with_name("outgoing.db")
         with self._making:
-            self._require_room(2 * self._path.stat().st_size)
+            self._require_disk_space(2 * self._path.stat().st_size)
             try:
                 copy_store(self._path, path)
             except StoreError:
@@ -151,9 +151,9 @@ class HostSnapshots:
             if offered.file.done() and (
                 is_ending or idle_s >= (IDLE_S if offered.is_read else MAX_ENGINE_AWAY_S)
             ):
-                self._drop(node)
+                self._drop_snapshot(node)
 
-    def _drop(self, node: str) -> None:
+    def _drop_snapshot(self, node: str) -> None:
         offered = self._offered.pop(node, None)
         if offered is not None and offered.file.exception() is None:
             offered.file.result()[0].close()

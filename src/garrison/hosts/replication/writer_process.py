@@ -23,17 +23,17 @@ from garrison.hosts.replication.writer_commands import (
     WriterCommand,
     WriterReply,
 )
-from garrison.hosts.schema import moment_of
+from garrison.hosts.schema import to_timestamp_us
 from garrison.hosts.store.batch import BATCH_FORMAT, decode_host_batch
 from garrison.hosts.store.store import HostWriter
 from garrison.hosts.store.upkeep_store import find_damage, move_aside, open_store, replace_store
 
 
-def _apply(writer: HostWriter, order: ApplyEntries) -> WriterReply:
+def _apply_entries(writer: HostWriter, order: ApplyEntries) -> WriterReply:
     reply = WriterReply()
     for taken_at, entry in order.entries:
         try:
-            reply.outcomes.append(writer.apply(decode_host_batch(entry), moment_of(taken_at)))
+            reply.outcomes.append(writer.apply(decode_host_batch(entry), to_timestamp_us(taken_at)))
         except PeerError as error:
             if entry[:1] > bytes([BATCH_FORMAT]):
                 raise
@@ -54,23 +54,23 @@ class _WrittenFile:
     def answer(self, request: bytes) -> bytes:
         """Return the reply to an order. A damaged file is moved aside, so that the next process starts anew."""
         try:
-            reply = self._carry_out(msgspec.msgpack.decode(request, type=WriterCommand))
+            reply = self._execute_command(msgspec.msgpack.decode(request, type=WriterCommand))
         except (sqlite3.Error, StoreError, PeerError, OSError) as error:
             self.close()
-            reply = self._give_up(str(error)) if is_damage(error) else WriterReply(fault=str(error))
+            reply = self._quarantine_store(str(error)) if is_damage(error) else WriterReply(fault=str(error))
         return msgspec.msgpack.encode(reply)
 
-    def _give_up(self, damage: str) -> WriterReply:
+    def _quarantine_store(self, damage: str) -> WriterReply:
         self.close()
         return WriterReply(fault=f"{damage}; it was moved to {move_aside(self._path).name}")
 
-    def _carry_out(self, order: WriterCommand) -> WriterReply:
+    def _execute_command(self, order: WriterCommand) -> WriterReply:
         if isinstance(order, CheckStore) and (damage := find_damage(self._path)):
-            return self._give_up(f"it is damaged: {damage}")
+            return self._quarantine_store(f"it is damaged: {damage}")
         db = self._db = self._db or open_store(self._path)
         self._writer = self._writer or HostWriter(db)
         if isinstance(order, ApplyEntries):
-            return _apply(self._writer, order)
+            return _apply_entries(self._writer, order)
         if isinstance(order, OpenStore) and order.replacement:
             replace_store(db, Path(order.replacement))
             self._writer = HostWriter(db)

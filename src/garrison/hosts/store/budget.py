@@ -37,7 +37,7 @@ class AgentBudget(Struct):
         if hour != self.hour:
             self.hour, self.work = hour, 0
 
-    def take_change(self, table: HostTable, size_bytes: int, is_new: bool) -> None:
+    def charge_change(self, table: HostTable, size_bytes: int, is_new: bool) -> None:
         """Count a change; `PeerError` beyond the limits. Ports and processes leave half of the bytes to the others."""
         limit = MAX_DAILY_BYTES // 2 if table is PORTS or table is PROCESSES else MAX_DAILY_BYTES
         if self.size_bytes >= limit:
@@ -46,7 +46,7 @@ class AgentBudget(Struct):
             raise PeerError(f"it has reached {MAX_ROWS} rows")
         self.size_bytes += size_bytes
 
-    def take_work(self, rows: int) -> None:
+    def charge_rows_read(self, rows: int) -> None:
         """Count rows that are read; `PeerError` beyond the limit."""
         if self.work >= MAX_HOURLY_WORK:
             raise PeerError(f"its integrity checks of this hour have read {MAX_HOURLY_WORK} rows")

@@ -48,7 +48,7 @@ class OrderedChecksums:
             return keys[: bisect_left(keys, check.begin)] + keys[after:]
         return keys[after : bisect_left(keys, check.tail)] if check.tail is not None else []
 
-    def of_range(self, begin: bytes, end: bytes) -> tuple[int, str]:
+    def range_checksum(self, begin: bytes, end: bytes) -> tuple[int, str]:
         """Return the number of rows from `begin` to `end`, both included, and their range checksum."""
         keys = self._keys[bisect_left(self._keys, begin) : bisect_right(self._keys, end)]
         joined = "".join(map(self.checksums.__getitem__, keys))

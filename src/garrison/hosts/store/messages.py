@@ -24,12 +24,12 @@ from garrison.hosts.store.reports import (
     RowReport,
     ScanMark,
     TableSweep,
-    json_text,
-    key_of,
-    object_in,
-    read_members,
-    row_report,
-    text_in,
+    encode_row_key,
+    make_row_report,
+    parse_json_object,
+    require_object,
+    require_text,
+    to_compact_json,
 )
 from garrison.hosts.tables import HostTable
 
@@ -66,190 +66,203 @@ _STANDARD = re.compile(r"\{(PCI_DSS|CIS): ([^{}]*)\}")
 def read_reports(queue: str, text: bytes, moment: int) -> list[HostReport]:
     """Return the facts in a message that arrived at `moment`; `PeerError` says why it cannot be read."""
     if queue == "9":
-        return _rootcheck(text, moment)
-    message = read_members(text)
-    return _READERS[queue](text_in(message, "type"), message)
+        return _parse_rootcheck(text, moment)
+    message = parse_json_object(text)
+    return _READERS[queue](require_text(message, "type"), message)
 
 
 def inventory_key(table: HostTable, members: Members) -> str:
     """Return the key that an agent gives to a row of its inventory."""
     if len(table.identity) == 1:
-        return text_in(members, table.identity[0], "")
+        return require_text(members, table.identity[0], "")
     if "item_id" in members:
-        return text_in(members, "item_id")
-    joined = "".join(text_in(members, name, "") for name in table.identity)
-    return hashlib.sha1(key_of(joined), usedforsecurity=False).hexdigest()
+        return require_text(members, "item_id")
+    joined = "".join(require_text(members, name, "") for name in table.identity)
+    return hashlib.sha1(encode_row_key(joined), usedforsecurity=False).hexdigest()
 
 
-def _synchronization(kind: str, message: Members) -> list[HostReport]:
-    component, data = text_in(message, "component"), object_in(message, "data")
+def _parse_sync_message(kind: str, message: Members) -> list[HostReport]:
+    component, data = require_text(message, "component"), require_object(message, "data")
     if (table := COMPONENTS.get(component)) is None:
         raise PeerError(f"the component {component[:40]!r} is unknown")
     if kind == "state":
-        members = object_in(data, "attributes")
+        members = require_object(data, "attributes")
         if table in tables.FIM_TABLES:
-            return [_fim_row(table, data, members, is_event=False)]
-        return [row_report(table, text_in(data, "index"), text_in(members, "checksum"), members)]
+            return [_parse_fim_row(table, data, members, is_event=False)]
+        return [
+            make_row_report(table, require_text(data, "index"), require_text(members, "checksum"), members)
+        ]
     if kind == "integrity_clear":
         return [TableSweep(table)]
     if kind not in _CHECKS:
         raise PeerError(f"the type {kind[:40]!r} is unknown")
-    begin, end = key_of(text_in(data, "begin")), key_of(text_in(data, "end"))
+    begin, end = encode_row_key(require_text(data, "begin")), encode_row_key(require_text(data, "end"))
     if type(number := data.get("id")) is not int or begin > end:
         raise PeerError("an integrity check has no id or no range")
-    tail = key_of(text_in(data, "tail")) if kind == _CHECKS[1] else None
+    tail = encode_row_key(require_text(data, "tail")) if kind == _CHECKS[1] else None
     check = RangeCheck(
-        table, component, number, kind == _CHECKS[0], begin, end, tail, text_in(data, "checksum")
+        table, component, number, kind == _CHECKS[0], begin, end, tail, require_text(data, "checksum")
     )
     if check.is_global and table is tables.REGISTRY_KEYS:  # the agent may have been older than 4.6 before
         return [TableSweep(tables.OLD_REGISTRY), check]
     return [check]
 
 
-def _fim_row(table: HostTable, data: Members, members: Members, is_event: bool) -> RowReport:
+def _parse_fim_row(table: HostTable, data: Members, members: Members, is_event: bool) -> RowReport:
     if table is tables.FILES:
-        key = members["path"] = text_in(data, "index" if "index" in data else "path")
+        key = members["path"] = require_text(data, "index" if "index" in data else "path")
     else:
         members.update({name: data.get(name) for name in table.identity})
-        key = _old_registry_key(data, members) if table is tables.OLD_REGISTRY else text_in(data, "index")
+        key = (
+            _old_registry_key(data, members) if table is tables.OLD_REGISTRY else require_text(data, "index")
+        )
     if isinstance(members.get("perm"), dict):
-        members["perm"] = json_text(members["perm"])
+        members["perm"] = to_compact_json(members["perm"])
     members["timestamp"] = data.get("timestamp")
     members["attributes"] = members.get("attributes") or None
-    return row_report(table, key, text_in(members, "checksum", ""), members, is_event)
+    return make_row_report(table, key, require_text(members, "checksum", ""), members, is_event)
 
 
 def _old_registry_key(data: Members, members: Members) -> str:
     if "arch" not in data:
-        return text_in(data, "path")
+        return require_text(data, "path")
     names = ("path", "value_name") if members.get("type") == "registry_value" else ("path",)
-    escaped = (text_in(data, name, "").replace("\\", "\\\\").replace(":", "\\:") for name in names)
-    return f"{text_in(data, 'arch')} {':'.join(escaped)}"
+    escaped = (require_text(data, name, "").replace("\\", "\\\\").replace(":", "\\:") for name in names)
+    return f"{require_text(data, 'arch')} {':'.join(escaped)}"
 
 
-def _file_event(kind: str, message: Members) -> list[HostReport]:
+def _parse_file_event(kind: str, message: Members) -> list[HostReport]:
     if kind in ("scan_start", "scan_end"):
         return [ScanMark(tables.FILES, kind == "scan_end")]
-    data = object_in(message, "data")
-    members = object_in(data, "attributes")
-    entry, table = text_in(members, "type"), tables.FILES
+    data = require_object(message, "data")
+    members = require_object(data, "attributes")
+    entry, table = require_text(members, "type"), tables.FILES
     if entry in ("registry_key", "registry_value"):
         table = COMPONENTS[f"fim_{entry}" if "index" in data else "fim_registry"]
-    row = _fim_row(table, data, members, is_event=True)
+    row = _parse_fim_row(table, data, members, is_event=True)
     return [RowDeletion(table, row.key) if data.get("type") == "deleted" else row]
 
 
-def _inventory_event(kind: str, message: Members) -> list[HostReport]:
+def _parse_inventory_event(kind: str, message: Members) -> list[HostReport]:
     if (table := _EVENT_TABLES.get(kind)) is None:
-        return list(_old_inventory(kind, message))
-    members, operation = object_in(message, "data"), text_in(message, "operation")
+        return list(_parse_legacy_inventory(kind, message))
+    members, operation = require_object(message, "data"), require_text(message, "operation")
     key = inventory_key(table, members)
     if operation == "DELETED":
-        return [RowDeletion(table, key_of(key))]
+        return [RowDeletion(table, encode_row_key(key))]
     if operation not in ("INSERTED", "MODIFIED"):
         raise PeerError(f"the operation {operation[:40]!r} is unknown")
-    row = row_report(table, key, text_in(members, "checksum", ""), members, is_event=True)
+    row = make_row_report(table, key, require_text(members, "checksum", ""), members, is_event=True)
     row.is_partial = operation == "MODIFIED" and _IN_WHOLE_ROWS.get(table, "checksum") not in members
     return [row]
 
 
-def _old_inventory(kind: str, message: Members) -> Iterator[HostReport]:
+def _parse_legacy_inventory(kind: str, message: Members) -> Iterator[HostReport]:
     """An agent before 4.2 sends all rows in every scan."""
-    scan = text_in(message, "ID", "")
+    scan = require_text(message, "ID", "")
     ended: tuple[HostTable, ...] = _OLD_ENDS.get(kind, ())
     if kind in _OLD_LISTS:
-        yield _old_row(_OLD_LISTS[kind], scan, object_in(message, kind))
+        yield _parse_legacy_row(_OLD_LISTS[kind], scan, require_object(message, kind))
     elif kind == "hotfix":
-        yield _old_row(tables.HOTFIXES, scan, message)
+        yield _parse_legacy_row(tables.HOTFIXES, scan, message)
     elif kind == "network":
-        yield from _old_interface(scan, object_in(message, "iface"))
+        yield from _parse_legacy_interface(scan, require_object(message, "iface"))
     elif kind in ("OS", "hardware"):
         ended = (tables.OSINFO if kind == "OS" else tables.HWINFO,)
-        yield _old_row(ended[0], scan, object_in(message, "inventory"))
+        yield _parse_legacy_row(ended[0], scan, require_object(message, "inventory"))
     elif not ended:
         raise PeerError(f"the type {kind[:40]!r} is unknown")
     for table in ended:
         yield TableSweep(table, lambda key, checksum: checksum == scan)
 
 
-def _old_row(table: HostTable, scan: str, given: Members) -> RowReport:
+def _parse_legacy_row(table: HostTable, scan: str, given: Members) -> RowReport:
     members = {_OLD_NAMES.get(name, name.lower()): value for name, value in given.items()}
     if isinstance(members.get("argvs"), list):
-        members["argvs"] = " ".join(_texts(members, "argvs"))
-    return row_report(table, inventory_key(table, members), scan, members)
+        members["argvs"] = " ".join(_require_text_list(members, "argvs"))
+    return make_row_report(table, inventory_key(table, members), scan, members)
 
 
-def _old_interface(scan: str, interface: Members) -> Iterator[RowReport]:
-    yield _old_row(tables.NETWORK_IFACE, scan, interface)
-    name = text_in(interface, "name")
+def _parse_legacy_interface(scan: str, interface: Members) -> Iterator[RowReport]:
+    yield _parse_legacy_row(tables.NETWORK_IFACE, scan, interface)
+    name = require_text(interface, "name")
     for proto, family in enumerate(("IPv4", "IPv6")):
         if family not in interface:
             continue
-        settings = object_in(interface, family)
-        yield _old_row(tables.NETWORK_PROTOCOL, scan, settings | {"iface": name, "type": family.lower()})
-        lists = {column: _texts(settings, column) for column in ("address", "netmask", "broadcast")}
+        settings = require_object(interface, family)
+        yield _parse_legacy_row(
+            tables.NETWORK_PROTOCOL, scan, settings | {"iface": name, "type": family.lower()}
+        )
+        lists = {
+            column: _require_text_list(settings, column) for column in ("address", "netmask", "broadcast")
+        }
         if len(lists["address"]) > MAX_ADDRESSES:
             raise PeerError(f"an interface has more than {MAX_ADDRESSES} addresses")
         for place in range(len(lists["address"])):
             cells = {column: values[place] for column, values in lists.items() if place < len(values)}
-            yield _old_row(tables.NETWORK_ADDRESS, scan, {"iface": name, "proto": proto, **cells})
+            yield _parse_legacy_row(tables.NETWORK_ADDRESS, scan, {"iface": name, "proto": proto, **cells})
 
 
-def _texts(members: Members, name: str) -> list[str]:
-    found = members.get(name, [])
-    if not isinstance(found, list) or not all(isinstance(each, str) for each in found):
+def _require_text_list(members: Members, name: str) -> list[str]:
+    texts = members.get(name, [])
+    if not isinstance(texts, list) or not all(isinstance(element, str) for element in texts):
         raise PeerError(f"'{name}' is not a list of texts")
-    return found
+    return texts
 
 
-def _assessment(kind: str, message: Members) -> list[HostReport]:
+def _parse_assessment(kind: str, message: Members) -> list[HostReport]:
     """The key of a check is `POLICY/ID`."""
     if kind == "policies":
-        kept = {key_of(each) for each in _texts(message, "policies")}
+        kept = {encode_row_key(policy_id) for policy_id in _require_text_list(message, "policies")}
         return [
             TableSweep(tables.SCA_POLICIES, lambda key, _: key in kept),
             TableSweep(tables.SCA_CHECKS, lambda key, _: key.rpartition(b"/")[0] in kept),
         ]
-    policy, scan = text_in(message, "policy_id"), text_in(message, "id" if kind == "check" else "scan_id")
+    policy, scan = (
+        require_text(message, "policy_id"),
+        require_text(message, "id" if kind == "check" else "scan_id"),
+    )
     if not policy.isprintable() or len(policy) > MAX_POLICY_ID:
         raise PeerError("'policy_id' is too long or not printable")
     if kind == "check":
-        check = object_in(message, "check")
+        check = require_object(message, "check")
         if type(check.get("id")) is not int:
             raise PeerError("'check.id' is not a number")
-        check["rules"] = json_text(_texts(check, "rules"))
-        check["compliance"] = json_text(object_in(check, "compliance")) if "compliance" in check else None
+        check["rules"] = to_compact_json(_require_text_list(check, "rules"))
+        check["compliance"] = (
+            to_compact_json(require_object(check, "compliance")) if "compliance" in check else None
+        )
         check.update(policy_id=policy, scan_id=scan, result=check.get("result") or tables.NOT_APPLICABLE)
-        return [row_report(tables.SCA_CHECKS, f"{policy}/{check['id']}", scan, check)]
+        return [make_row_report(tables.SCA_CHECKS, f"{policy}/{check['id']}", scan, check)]
     if kind == "summary":
-        return [row_report(tables.SCA_POLICIES, policy, "", message), PolicyCheck(policy)]
+        return [make_row_report(tables.SCA_POLICIES, policy, "", message), PolicyCheck(policy)]
     if kind != "dump_end":
         raise PeerError(f"the type {kind[:40]!r} is unknown")
-    own = key_of(policy)
+    own = encode_row_key(policy)
     sweep = TableSweep(tables.SCA_CHECKS, lambda key, of: of == scan or key.rpartition(b"/")[0] != own)
     return [sweep, PolicyCheck(policy)]
 
 
-def _ciscat(kind: str, message: Members) -> list[HostReport]:
+def _parse_ciscat(kind: str, message: Members) -> list[HostReport]:
     if kind != "scan_info":
         return []
-    members = object_in(message, "cis")
+    members = require_object(message, "cis")
     members.update(scan_id=message.get("scan_id"), score=re.split(r"[.%]", str(members.get("score")))[0])
-    return [row_report(tables.CISCAT, inventory_key(tables.CISCAT, members), "", members)]
+    return [make_row_report(tables.CISCAT, inventory_key(tables.CISCAT, members), "", members)]
 
 
-def _rootcheck(text: bytes, moment: int) -> list[HostReport]:
+def _parse_rootcheck(text: bytes, moment: int) -> list[HostReport]:
     if mark := _ROOTCHECK_MARK.fullmatch(text):
         return [ScanMark(tables.ROOTCHECK, mark[1] == b"Ending")] if mark[2] == b"rootcheck" else []
     log = text.decode("utf-8", "surrogateescape")
     members: Members = {name.lower(): value for name, value in _STANDARD.findall(log)}
-    return [row_report(tables.ROOTCHECK, log, "", members | {"log": log, "date_last": moment // SECOND})]
+    return [make_row_report(tables.ROOTCHECK, log, "", members | {"log": log, "date_last": moment // SECOND})]
 
 
 _READERS: Mapping[str, Callable[[str, Members], list[HostReport]]] = {
-    "5": _synchronization,
-    "8": _file_event,
-    "d": _inventory_event,
-    "e": _ciscat,
-    "p": _assessment,
+    "5": _parse_sync_message,
+    "8": _parse_file_event,
+    "d": _parse_inventory_event,
+    "e": _parse_ciscat,
+    "p": _parse_assessment,
 }

@@ -87,38 +87,38 @@ class PolicyCheck(Struct):
 HostReport = RowReport | RowDeletion | RangeCheck | TableSweep | ScanMark | PolicyCheck
 
 
-def read_members(text: bytes) -> Members:
+def parse_json_object(text: bytes) -> Members:
     """Return a JSON object; `PeerError` for other texts. Bytes that are not UTF-8 become lone surrogates."""
     try:
         try:
-            found = orjson.loads(text)
+            document = orjson.loads(text)
         except orjson.JSONDecodeError:
-            found = json.loads(text.decode("utf-8", "surrogateescape"), strict=False)
+            document = json.loads(text.decode("utf-8", "surrogateescape"), strict=False)
     except (ValueError, RecursionError) as error:
         raise PeerError("it is not JSON") from error
-    if not isinstance(found, dict):
+    if not isinstance(document, dict):
         raise PeerError("it is not a JSON object")
-    return found
+    return document
 
 
-def object_in(members: Members, name: str) -> Members:
+def require_object(members: Members, name: str) -> Members:
     """Return a member that must be an object; `PeerError` otherwise."""
-    if not isinstance(found := members.get(name), dict):
+    if not isinstance(member := members.get(name), dict):
         raise PeerError(f"'{name}' is not an object")
-    return found
+    return member
 
 
-def text_in(members: Members, name: str, default: str | None = None) -> str:
+def require_text(members: Members, name: str, default: str | None = None) -> str:
     """Return a member that must be a text or a whole number; `PeerError` otherwise."""
-    found = members.get(name, default)
-    if isinstance(found, str):
-        return found
-    if not isinstance(found, int):
+    member = members.get(name, default)
+    if isinstance(member, str):
+        return member
+    if not isinstance(member, int):
         raise PeerError(f"'{name}' is not a text")
-    return str(found)
+    return str(member)
 
 
-def json_text(value: object) -> str | None:
+def to_compact_json(value: object) -> str | None:
     """Return a nested member as compact JSON; None when it is too deep or not Unicode."""
     try:
         return orjson.dumps(value).decode()
@@ -126,7 +126,7 @@ def json_text(value: object) -> str | None:
         return None
 
 
-def key_of(text: str) -> bytes:
+def encode_row_key(text: str) -> bytes:
     """Return the bytes that the agent sent; `PeerError` when they are too many."""
     try:
         key = text.encode("utf-8", "surrogateescape")
@@ -137,25 +137,25 @@ def key_of(text: str) -> bytes:
     return key
 
 
-def row_report(
+def make_row_report(
     table: HostTable, key: str, checksum: str, members: Members, is_event: bool = False
 ) -> RowReport:
     """Return a row from the members that are columns of the table."""
     if len(checksum) > MAX_SHORT_TEXT or not checksum.isascii():
         raise PeerError("'checksum' is not a checksum")
     try:
-        cells = astuple(msgspec.convert(members, _regular_row(table), strict=False))
+        cells = astuple(msgspec.convert(members, _regular_row_type(table), strict=False))
         _pack(cells)  # refuses lone surrogates
     except (msgspec.ValidationError, UnicodeEncodeError):
         cells = tuple(
-            _cell(members.get(name), kind, name in table.gauges) for name, kind in table.columns.items()
+            _to_cell(members.get(name), kind, name in table.gauges) for name, kind in table.columns.items()
         )
-    return RowReport(table, key_of(key), checksum, cells, is_event)
+    return RowReport(table, encode_row_key(key), checksum, cells, is_event)
 
 
 @cache
-def _regular_row(table: HostTable) -> type[Struct]:
-    """Return the type of rows that need no `_cell`, which takes five times as long."""
+def _regular_row_type(table: HostTable) -> type[Struct]:
+    """Return the type of rows that need no `_to_cell`, which takes five times as long."""
     fields = []
     for name, kind in table.columns.items():
         texts = Meta(min_length=1, max_length=MAX_SHORT_TEXT if name in table.gauges else None)
@@ -164,7 +164,7 @@ def _regular_row(table: HostTable) -> type[Struct]:
     return msgspec.defstruct(table.name, fields, gc=False)
 
 
-def _cell(value: Any, kind: type, is_gauge: bool) -> Cell:
+def _to_cell(value: Any, kind: type, is_gauge: bool) -> Cell:
     if value is None or value == "":
         return None
     try:

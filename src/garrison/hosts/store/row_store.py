@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from garrison.hosts.schema import CHECKSUM, quoted
+from garrison.hosts.schema import CHECKSUM, quote_columns
 from garrison.hosts.store.budget import ROW_KEY_BYTES, AgentBudget
 from garrison.hosts.store.integrity import OrderedChecksums
 from garrison.hosts.store.reports import RowReport
@@ -52,10 +52,10 @@ class _TableStatements:
         name, of_row = table.name, "WHERE agent = ? AND key = ?"
         self.shared, self.gauges = len(table.shared), len(table.shared) + len(table.own)
         self.has_keyed_contents = table in FIM_TABLES
-        self.find = f"SELECT content, changes {quoted(table.own)} FROM {name}_now {of_row}"
-        self.cells = f"SELECT {quoted(table.columns)[1:]} FROM {name}_rows {of_row}"
+        self.find = f"SELECT content, changes {quote_columns(table.own)} FROM {name}_now {of_row}"
+        self.cells = f"SELECT {quote_columns(table.columns)[1:]} FROM {name}_rows {of_row}"
         self.put = f"REPLACE INTO {name}_now VALUES (?{', ?' * (6 + len(table.columns) - self.shared)})"
-        gauges = "".join(f', "{each}" = ?' for each in table.gauges)
+        gauges = "".join(f', "{gauge}" = ?' for gauge in table.gauges)
         self.refresh = f"UPDATE {name}_now SET own_checksum = ? {gauges} {of_row}"
         self.retire = f"INSERT OR FAIL INTO {name}_past SELECT ?, * FROM {name}_now {of_row}"
         self.delete = f"DELETE FROM {name}_now {of_row}"
@@ -88,8 +88,8 @@ class RowStore:
     def state(self, agent: int, table: HostTable) -> TableState:
         """Return the facts of a host's table; `flush` stores changes to them."""
         if (state := self._states.get((agent, table))) is None:
-            found = self._run("SELECT * FROM host_tables WHERE agent = ? AND name = ?", (agent, table.name))
-            state = self._states[agent, table] = TableState(*(found.fetchone() or ())[2:])
+            cursor = self._run("SELECT * FROM host_tables WHERE agent = ? AND name = ?", (agent, table.name))
+            state = self._states[agent, table] = TableState(*(cursor.fetchone() or ())[2:])
         return state
 
     def last_change(self, agent: int, table: HostTable) -> int:
@@ -104,8 +104,8 @@ class RowStore:
     def budget(self, agent: int) -> AgentBudget:
         """Return an agent's budget; `flush` stores changes to it."""
         if (budget := self._budgets.get(agent)) is None:
-            found = self._run("SELECT * FROM budgets WHERE agent = ?", (agent,)).fetchone()
-            budget = self._budgets[agent] = AgentBudget(*(found or ())[1:])
+            row = self._run("SELECT * FROM budgets WHERE agent = ?", (agent,)).fetchone()
+            budget = self._budgets[agent] = AgentBudget(*(row or ())[1:])
             budget.renew(self.moment)
         return budget
 
@@ -116,8 +116,8 @@ class RowStore:
         key = self._keys.get(row.key) or self._find_key(row.key)
         before = None if state.extends(row.key) else run(sql.find, (agent, key)).fetchone()
         if row.is_partial:
-            self._complete(agent, key, row)
-        cells, checksum = row.cells, _packed_checksum(row.checksum)
+            self._fill_missing_cells(agent, key, row)
+        cells, checksum = row.cells, _pack_checksum(row.checksum)
         shared = cells[: sql.shared]
         packed = _pack(shared) + row.key if sql.has_keyed_contents else _pack(shared)
         content, usual = sql.contents.get(packed) or self._find_content(sql, packed) or (0, checksum)
@@ -126,7 +126,7 @@ class RowStore:
             run(sql.refresh, (own_checksum, *cells[sql.gauges :], agent, key))
         else:
             budget = self._budgets.get(agent) or self.budget(agent)
-            budget.take_change(table, size_bytes, not before)
+            budget.charge_change(table, size_bytes, not before)
             key = key or self._insert("INSERT INTO row_keys VALUES (NULL, ?)", row.key)
             content = content or self._insert(sql.add_content, _digest(packed), key, checksum, *shared)
             if before:
@@ -185,7 +185,7 @@ class RowStore:
     def ordered(self, agent: int, table: HostTable) -> OrderedChecksums:
         """Return the checksums of a host's table. They follow all writes, and stay in memory until `release`."""
         if (ordered := self._ordered.get((agent, table))) is None:
-            self._trim_ordered()
+            self._trim_checksum_cache()
             ordered = OrderedChecksums(self._run(self._sql[table].checksums, (agent,)))
             if ordered.checksums:
                 self._ordered[agent, table] = ordered
@@ -208,17 +208,17 @@ class RowStore:
             if sql.held:
                 self._db.executemany(sql.count, sql.held.items())
                 sql.held.clear()
-        self._trim_ordered()
+        self._trim_checksum_cache()
         if forgets_ids or self._cached_bytes > MAX_CACHED_BYTES:
             self._keys, self._cached_bytes = {}, 0
             for sql in self._sql.values():
                 sql.contents.clear()
 
-    def _trim_ordered(self) -> None:
+    def _trim_checksum_cache(self) -> None:
         while self._ordered_rows > MAX_ORDERED_ROWS:
             self.release(*next(iter(self._ordered)))
 
-    def _complete(self, agent: int, key: int, row: RowReport) -> None:
+    def _fill_missing_cells(self, agent: int, key: int, row: RowReport) -> None:
         if stored := self._run(self._sql[row.table].cells, (agent, key)).fetchone():
             row.cells = tuple(old if new is None else new for old, new in zip(stored, row.cells, strict=True))
         else:
@@ -229,23 +229,23 @@ class RowStore:
 
     def _find_key(self, text: bytes) -> int:
         """Return the id of a key; 0 for a new one."""
-        if (found := self._run("SELECT id FROM row_keys WHERE text = ?", (text,)).fetchone()) is None:
+        if (row := self._run("SELECT id FROM row_keys WHERE text = ?", (text,)).fetchone()) is None:
             return 0
         self._cached_bytes += _ENTRY_BYTES + len(text)
-        return self._keys.setdefault(text, found[0])
+        return self._keys.setdefault(text, row[0])
 
     def _find_content(self, sql: _TableStatements, packed: bytes) -> tuple[int, bytes | str] | None:
-        if (found := self._run(sql.find_content, (_digest(packed),)).fetchone()) is None:
+        if (row := self._run(sql.find_content, (_digest(packed),)).fetchone()) is None:
             return None
         self._cached_bytes += _ENTRY_BYTES + len(packed)
-        return sql.contents.setdefault(packed, found)
+        return sql.contents.setdefault(packed, row)
 
 
 def _digest(packed: bytes) -> bytes:
     return blake2b(packed, digest_size=16).digest()
 
 
-def _packed_checksum(checksum: str) -> bytearray | str:
+def _pack_checksum(checksum: str) -> bytearray | str:
     """`sqlite3` binds a `bytearray` directly, but looks for an adapter for `bytes`."""
     try:
         packed = bytearray.fromhex(checksum)

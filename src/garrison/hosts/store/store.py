@@ -21,8 +21,8 @@ from garrison.hosts.store.reports import (
     TableSweep,
 )
 from garrison.hosts.store.row_store import RowStore
-from garrison.hosts.store.sync_store import SyncStore, check_digest
-from garrison.hosts.store.upkeep_store import PRUNE_STEPS, prune
+from garrison.hosts.store.sync_store import SyncStore, global_check_digest
+from garrison.hosts.store.upkeep_store import PRUNE_STEPS, prune_history
 from garrison.hosts.tables import (
     FIM_TABLES,
     NOT_APPLICABLE,
@@ -85,7 +85,7 @@ class HostWriter:
                         elif report.table is PACKAGES and not rows.state(agent, PACKAGES).is_filled:
                             self._syncs.note_first_list(agent, PACKAGES)
                     else:
-                        self._take(agent, report, outcome)
+                        self._apply_report(agent, report, outcome)
             except PeerError as error:
                 outcome.faults.setdefault(
                     agent, f"a message of queue {queue} is ignored, because {error.reason}"
@@ -102,7 +102,7 @@ class HostWriter:
                     f"a message met a bug: {error!r}"  # it must not stop the log on all nodes
                 )
         self._end_syncs()
-        self._carry_out(batch)
+        self._apply_commands(batch)
         rows.flush()
         return outcome
 
@@ -121,21 +121,21 @@ class HostWriter:
                 self._syncs.note_event(agent, table)
         self._touched.clear()
 
-    def _carry_out(self, batch: HostBatch) -> None:
+    def _apply_commands(self, batch: HostBatch) -> None:
         rows = self._rows
         rows.moment += bool(batch.cleared or batch.erased)
         for agent, name in batch.cleared:
             if (table := TABLES.get(name)) is not None:
-                self._sweep(agent, TableSweep(table))
+                self._sweep_table(agent, TableSweep(table))
                 state = rows.state(agent, table)
                 state.scan_start = state.scan_end = 0
         for agent in batch.erased:
             rows.erase(agent)
         if batch.pruned in PRUNE_STEPS:
             rows.flush(forgets_ids=True)
-            prune(self._db, batch.pruned, batch.kept_since)
+            prune_history(self._db, batch.pruned, batch.kept_since)
 
-    def _take(self, agent: int, report: HostReport, outcome: BatchOutcome) -> None:
+    def _apply_report(self, agent: int, report: HostReport, outcome: BatchOutcome) -> None:
         rows = self._rows
         budget = rows.budget(agent)
         match report:
@@ -146,8 +146,8 @@ class HostWriter:
                 self._check_range(agent, report, outcome)
             case TableSweep(table):
                 state = rows.state(agent, table)
-                budget.take_work(state.rows)
-                self._sweep(agent, report)
+                budget.charge_rows_read(state.rows)
+                self._sweep_table(agent, report)
                 state.is_filled |= (
                     state.rows > 0 or table is not SCA_CHECKS
                 )  # `policies` precedes the first dump
@@ -160,10 +160,12 @@ class HostWriter:
             case ScanMark(table):
                 rows.state(agent, table).scan_start = rows.moment
             case PolicyCheck(policy):
-                budget.take_work(rows.state(agent, SCA_CHECKS).rows + rows.state(agent, SCA_POLICIES).rows)
+                budget.charge_rows_read(
+                    rows.state(agent, SCA_CHECKS).rows + rows.state(agent, SCA_POLICIES).rows
+                )
                 outcome.policies.append((agent, policy, not self._lacks_results(agent, policy)))
 
-    def _sweep(self, agent: int, sweep: TableSweep) -> None:
+    def _sweep_table(self, agent: int, sweep: TableSweep) -> None:
         checksums = self._rows.ordered(agent, sweep.table).checksums
         self._rows.release(agent, sweep.table)
         for key, checksum in checksums.items():
@@ -179,20 +181,20 @@ class HostWriter:
             state.scan_end = rows.moment
         if check.is_global and self._touched.pop((agent, table), None) is not None:
             self._syncs.end_if_complete(agent, table)  # the last rows came in this batch
-        digest = check_digest(check.begin, check.end, check.checksum)
+        digest = global_check_digest(check.begin, check.end, check.checksum)
         if check.is_global and state.verified == digest:
             self._syncs.end(agent, table)
             return
-        budget.take_work(state.rows if check.is_global else 1)
+        budget.charge_rows_read(state.rows if check.is_global else 1)
         ordered = rows.ordered(agent, table)
         for key in reversed(ordered.surplus(check)):
             rows.delete(agent, table, key)
         self._touched.setdefault((agent, table), False)
-        count, checksum = ordered.of_range(check.begin, check.end)
+        count, checksum = ordered.range_checksum(check.begin, check.end)
         budget.work += count // _ROWS_IN_MEMORY
         if not count or checksum != check.checksum:
             self._syncs.note_failed_check(agent, check, has_advanced=has_advanced)
-            budget.take_change(table, 0, is_new=not count)  # rows that would be refused are not requested
+            budget.charge_change(table, 0, is_new=not count)  # rows that would be refused are not requested
             repair = self._repairs.setdefault((agent, table), TableRepair())
             outcome.answers.append((agent, repair.answer(check, count)))
             if check.is_global and repair.rounds == MAX_ROUNDS:
@@ -211,6 +213,6 @@ class HostWriter:
         """Return True when the stored results do not have the hash of the stored summary."""
         of_policy, values = "WHERE agent = ? AND policy_id = ?", (agent, policy)
         summary = self._db.execute(f"SELECT hash FROM sca_policies_rows {of_policy}", values).fetchone()
-        found = self._db.execute(f"SELECT result FROM sca_checks_rows {of_policy} ORDER BY id", values)
-        results = ":".join("" if result in (None, NOT_APPLICABLE) else result for (result,) in found)
+        result_rows = self._db.execute(f"SELECT result FROM sca_checks_rows {of_policy} ORDER BY id", values)
+        results = ":".join("" if result in (None, NOT_APPLICABLE) else result for (result,) in result_rows)
         return summary is not None and summary[0] != hashlib.sha256(results.encode()).hexdigest()

@@ -45,7 +45,7 @@ class _OpenSync(Struct):
     last_key: bytes = b""
 
 
-def check_digest(begin: bytes, end: bytes, checksum: str) -> bytes:
+def global_check_digest(begin: bytes, end: bytes, checksum: str) -> bytes:
     """Return a digest that is equal for global checks about the same rows."""
     return hashlib.blake2b(ascii((begin, end, checksum)).encode(), digest_size=16).digest()
 
@@ -57,7 +57,7 @@ class SyncStore:
         self._db = db
         self._rows = rows
 
-    def _open(self, agent: int, table: HostTable) -> _OpenSync | None:
+    def _find_open_sync(self, agent: int, table: HostTable) -> _OpenSync | None:
         row = self._db.execute(f"SELECT * FROM syncs {_OPEN}", (agent, table.name)).fetchone()
         return _OpenSync(*row[3:]) if row else None
 
@@ -76,7 +76,7 @@ class SyncStore:
             return
         if table in FIM_TABLES and self._rows.state(agent, table).is_filled:
             return
-        sync = self._open(agent, table)
+        sync = self._find_open_sync(agent, table)
         began, rounds = (sync.began, sync.rounds) if sync else (moment, 0)
         if has_advanced and table in JUDGED_TABLES and moment - began < MAX_ADVANCING_S * SECOND:
             rounds = 0
@@ -85,7 +85,7 @@ class SyncStore:
             began, rounds = moment + 1, 0
         request, digest = (
             encode_answer(check, "checksum_fail"),
-            check_digest(check.begin, check.end, check.checksum),
+            global_check_digest(check.begin, check.end, check.checksum),
         )
         self._save(
             agent, table, _OpenSync(began, moment, rounds + 1, request, digest, check.begin, check.end)
@@ -93,7 +93,7 @@ class SyncStore:
 
     def note_first_list(self, agent: int, table: HostTable) -> None:
         """Begin a synchronization for an agent without checks. The end of its list ends it."""
-        if self._open(agent, table) is None:
+        if self._find_open_sync(agent, table) is None:
             self._save(agent, table, _OpenSync(self._rows.moment, self._rows.moment))
 
     def note_event(self, agent: int, table: HostTable) -> None:
@@ -101,7 +101,11 @@ class SyncStore:
 
         That of a judged table goes on with the check that ends the scan, because its rows are still a mix.
         """
-        if table not in JUDGED_TABLES and (sync := self._open(agent, table)) is not None and sync.request:
+        if (
+            table not in JUDGED_TABLES
+            and (sync := self._find_open_sync(agent, table)) is not None
+            and sync.request
+        ):
             state = self._rows.state(agent, table)
             state.is_filled |= table not in FIM_TABLES and state.highest >= sync.last_key
             self.end(agent, table)
@@ -109,13 +113,14 @@ class SyncStore:
     def end_if_complete(self, agent: int, table: HostTable) -> bool:
         """Return True, and end the synchronization, when the table now has the checksum of its check."""
         rows = self._rows
-        state, budget, sync = rows.state(agent, table), rows.budget(agent), self._open(agent, table)
+        state, budget, sync = rows.state(agent, table), rows.budget(agent), self._find_open_sync(agent, table)
         if not (sync and sync.request) or state.highest < sync.last_key or budget.work >= MAX_HOURLY_WORK:
             return False
         budget.work += state.rows // _ROWS_PER_WORK
-        count, checksum = rows.ordered(agent, table).of_range(sync.first_key, sync.last_key)
+        count, checksum = rows.ordered(agent, table).range_checksum(sync.first_key, sync.last_key)
         is_complete = (
-            count == state.rows and check_digest(sync.first_key, sync.last_key, checksum) == sync.digest
+            count == state.rows
+            and global_check_digest(sync.first_key, sync.last_key, checksum) == sync.digest
         )
         if is_complete:
             state.verified, state.is_filled = sync.digest, True
@@ -128,7 +133,7 @@ class SyncStore:
 
     def end(self, agent: int, table: HostTable) -> None:
         """End the synchronization of a table, if one runs."""
-        if (sync := self._open(agent, table)) is None:
+        if (sync := self._find_open_sync(agent, table)) is None:
             return
         self._db.execute(f"DELETE FROM syncs {_OPEN}", (agent, table.name))
         if table in JUDGED_TABLES and self._last_judged_change(agent) >= sync.began:

@@ -28,8 +28,8 @@ def open_store(path: Path) -> sqlite3.Connection:
     if not path.exists():
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
         fresh = path.with_suffix(".new")
-        for each in (fresh, Path(f"{path}-wal"), Path(f"{path}-shm")):
-            each.unlink(missing_ok=True)
+        for stale_file in (fresh, Path(f"{path}-wal"), Path(f"{path}-shm")):
+            stale_file.unlink(missing_ok=True)
         with closing(sqlite3.connect(fresh)) as db:
             db.executescript(f"PRAGMA journal_mode = OFF; {schema_script()} PRAGMA journal_mode = WAL;")
         fresh.rename(path)
@@ -105,7 +105,7 @@ def _check_file(db: sqlite3.Connection, path: Path) -> None:
         raise StoreError(str(path), f"it is damaged: {verdict}")
 
 
-def prune(db: sqlite3.Connection, step: str, kept_since: int) -> None:
+def prune_history(db: sqlite3.Connection, step: str, kept_since: int) -> None:
     """Delete the rows of a table that ended before `kept_since`, and the contents or keys that no row uses."""
     db.execute("UPDATE progress SET kept_since = max(kept_since, ?)", (kept_since,))
     if step in TABLES:

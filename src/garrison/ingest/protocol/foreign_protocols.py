@@ -11,7 +11,7 @@ _HTTP = re.compile(rb"(?:GET|POST|HEAD|PUT|OPTIONS|CONNECT) ")
 _TLS = re.compile(rb"\x16\x03[\x00-\x04]")
 
 
-def hint(data: bytes) -> str:
+def describe_foreign_protocol(data: bytes) -> str:
     """Names the protocol and its right port; empty for unknown data."""
     if _SYSLOG.match(data):
         return (

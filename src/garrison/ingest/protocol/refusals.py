@@ -10,25 +10,25 @@ import logging
 
 from garrison.core.log import printable
 from garrison.ingest.protocol.effects import ChannelLogLine
-from garrison.ingest.protocol.foreign_protocols import hint
+from garrison.ingest.protocol.foreign_protocols import describe_foreign_protocol
 from garrison.registry.model import Agent
 from garrison.wire import agent_message
 from garrison.wire.agent_message import ById, CipherMethod, OpenedMessage, OpenFailure
 from garrison.wire.counters import Counters, CounterVerdict
 
 
-def malformed(identity: str, source: str) -> ChannelLogLine:
+def describe_malformed(identity: str, source: str) -> ChannelLogLine:
     """The envelope has no known form."""
     text = f"(1403): Incorrectly formatted message from agent '{identity}' (host '{source}')."
     return ChannelLogLine(logging.ERROR, text)
 
 
-def unknown_agent(envelope: bytes, source: str) -> ChannelLogLine:
+def describe_unknown_agent(envelope: bytes, source: str) -> ChannelLogLine:
     """No agent has the id or the address."""
-    found = agent_message.classify(envelope)
-    if isinstance(found, ById):
+    classified = agent_message.classify_envelope(envelope)
+    if isinstance(classified, ById):
         text = (
-            f"(1408): Invalid ID {found.id} for the source ip: '{source}' (name 'unknown'). "
+            f"(1408): Invalid ID {classified.id} for the source ip: '{source}' (name 'unknown'). "
             "No agent has this id: delete client.keys on that host, and it enrolls again."
         )
     else:
@@ -37,7 +37,7 @@ def unknown_agent(envelope: bytes, source: str) -> ChannelLogLine:
             "Source agent ID is unknown. "
         )
         text += (
-            hint(envelope)
+            describe_foreign_protocol(envelope)
             or "No agent is registered with this address: delete client.keys there to enroll it."
         )
     return ChannelLogLine(logging.WARNING, text)
@@ -45,9 +45,9 @@ def unknown_agent(envelope: bytes, source: str) -> ChannelLogLine:
 
 def not_looked_up(envelope: bytes, source: str, reason: str) -> ChannelLogLine:
     """The agent is not in this node's view, and the cluster could not be asked."""
-    kind = agent_message.classify(envelope)
-    if not isinstance(kind, ById) and hint(envelope):
-        return unknown_agent(envelope, source)
+    kind = agent_message.classify_envelope(envelope)
+    if not isinstance(kind, ById) and describe_foreign_protocol(envelope):
+        return describe_unknown_agent(envelope, source)
     agent = f"Agent {kind.id}" if isinstance(kind, ById) else "The agent"
     text = (
         f"{agent} at '{source}' could not be looked up: {printable(reason, 200)}. "
@@ -56,7 +56,7 @@ def not_looked_up(envelope: bytes, source: str, reason: str) -> ChannelLogLine:
     return ChannelLogLine(logging.WARNING, text)
 
 
-def wrong_address(agent: Agent, source: str) -> ChannelLogLine:
+def describe_wrong_address(agent: Agent, source: str) -> ChannelLogLine:
     """The agent's key may not be used from this address."""
     text = (
         f"(1408): Invalid ID {agent.id} for the source ip: '{source}' (name '{agent.name}'). "
@@ -75,7 +75,7 @@ def key_in_use(agent: Agent, source: str, holder: str) -> ChannelLogLine:
     return ChannelLogLine(logging.WARNING, text)
 
 
-def replayed(agent: Agent, source: str) -> ChannelLogLine:
+def describe_replay(agent: Agent, source: str) -> ChannelLogLine:
     """The first counters of a connection were used before."""
     text = (
         f"Agent '{agent.name}' ({agent.id}) at {source} begins with counters that were used before: it "
@@ -84,12 +84,12 @@ def replayed(agent: Agent, source: str) -> ChannelLogLine:
     return ChannelLogLine(logging.WARNING, text)
 
 
-def old_counters(
+def describe_old_counters(
     agent: Agent, source: str, opened: OpenedMessage, saved: Counters | None, verdict: CounterVerdict
 ) -> list[ChannelLogLine]:
     """The counters of a message are not higher than the last ones."""
     if verdict is CounterVerdict.OLDER or saved is None:
-        return [_wrong_key(agent, source)]
+        return [_describe_wrong_key(agent, source)]
     text = (
         f"Duplicate error:  global: {opened.counters.global_}, local: {opened.counters.local}, "
         f"saved global: {saved.global_}, saved local:{saved.local}"
@@ -100,7 +100,9 @@ def old_counters(
     ]
 
 
-def not_opened(agent: Agent, source: str, sealed: bytes, failure: OpenFailure) -> ChannelLogLine:
+def describe_decryption_failure(
+    agent: Agent, source: str, sealed: bytes, failure: OpenFailure
+) -> ChannelLogLine:
     """The message could not be decrypted.
 
     A failure before decryption names the registered address, a later one the source address. Blowfish has no padding, so
@@ -109,10 +111,10 @@ def not_opened(agent: Agent, source: str, sealed: bytes, failure: OpenFailure) -
     received = f"Message received from agent '{agent.id}' at '{agent.ip}'."
     match failure.number:
         case 1403:
-            return malformed(agent.id, source)
+            return describe_malformed(agent.id, source)
         case 1404:
             is_late = sealed.startswith(CipherMethod.BLOWFISH.value)
-            return _wrong_key(agent, source if is_late else agent.ip)
+            return _describe_wrong_key(agent, source if is_late else agent.ip)
         case 1406:
             return ChannelLogLine(logging.ERROR, f"(1406): Checksum mismatch. {received}")
         case 2202:
@@ -120,7 +122,7 @@ def not_opened(agent: Agent, source: str, sealed: bytes, failure: OpenFailure) -
     return ChannelLogLine(logging.WARNING, f"Message of agent '{agent.id}': {failure.reason}.")
 
 
-def _wrong_key(agent: Agent, address: str) -> ChannelLogLine:
+def _describe_wrong_key(agent: Agent, address: str) -> ChannelLogLine:
     text = (
         "(1404): Authentication error. Wrong key or corrupt payload. "
         f"Message received from agent '{agent.id}' at '{address}'."

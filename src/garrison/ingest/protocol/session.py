@@ -38,11 +38,11 @@ from garrison.ingest.protocol.effects import (
     SendClear,
     SendMessage,
 )
-from garrison.ingest.protocol.foreign_protocols import hint
+from garrison.ingest.protocol.foreign_protocols import describe_foreign_protocol
 from garrison.ingest.protocol.message_reader import MessageReader, Rules
 from garrison.registry.model import Agent
 from garrison.wire import agent_message, control, counters, node_probe
-from garrison.wire.address import covers
+from garrison.wire.address import allows_source
 from garrison.wire.agent_frame import FrameReader, FrameTooBig
 from garrison.wire.agent_message import ById, ChannelKey, CipherMethod, ClearPing, OpenedMessage, OpenFailure
 from garrison.wire.counters import Counters, CounterVerdict
@@ -158,29 +158,29 @@ class ChannelSession:
             return [] if self.closed or self._is_doomed else self._reader.feed(data)
         except FrameTooBig as error:
             self._is_doomed = True
-            self._foreign = hint(data) if self._key is None else ""
+            self._foreign = describe_foreign_protocol(data) if self._key is None else ""
             return error.frames
 
     def process_backlog(self, now: float, at: float) -> list[Effect]:
         """Processes the next step of the backlog. A closed or waiting session makes an empty step."""
         self.step_messages = self.step_bytes = 0
-        return [] if self.closed or self.is_waiting else self._process(now, at)
+        return [] if self.closed or self.is_waiting else self._process_backlog_step(now, at)
 
     def take(self, envelopes: list[bytes], now: float, at: float, *, later: bool = False) -> list[Effect]:
         """Takes frames or datagrams. With `later` nothing is processed now, and the only effect is `MoreWaiting`."""
         if self.closed or not (envelopes or (self._is_doomed and not self.has_backlog)):
             return []
         if self.awaits_challenge_reply:
-            return self._find_answer(envelopes)
+            return self._find_challenge_response(envelopes)
         if self.is_waiting:
-            return self._keep(envelopes)
+            return self._buffer_envelopes(envelopes)
         if self._backlog:
             self._backlog += envelopes
         else:
             self._backlog = envelopes
-        return [MoreWaiting()] if later and self._backlog else self._process(now, at)
+        return [MoreWaiting()] if later and self._backlog else self._process_backlog_step(now, at)
 
-    def _keep(self, envelopes: list[bytes]) -> list[Effect]:
+    def _buffer_envelopes(self, envelopes: list[bytes]) -> list[Effect]:
         """Keeps messages until the driver has answered. Ends the connection when they are too many."""
         queued = self._queued_bytes + sum(map(len, envelopes)) + 64 * len(envelopes)
         if queued > (MAX_WAITING_BYTES if self.agent is not None else MAX_UNKNOWN_BYTES):
@@ -192,7 +192,7 @@ class ChannelSession:
         self._backlog += envelopes
         return []
 
-    def _process(self, now: float, at: float) -> list[Effect]:
+    def _process_backlog_step(self, now: float, at: float) -> list[Effect]:
         """Processes one step of the backlog."""
         effects: list[Effect] = []
         backlog, place = self._backlog, self._first
@@ -212,7 +212,7 @@ class ChannelSession:
             self._backlog, self._first, self._queued_bytes = [], 0, 0
         elif self.is_waiting:
             rest, self._backlog, self._first, self._queued_bytes = backlog[place:], [], 0, 0
-            effects += self._keep(rest)
+            effects += self._buffer_envelopes(rest)
         else:
             effects.append(MoreWaiting())
         if self._is_doomed and not (self.closed or self.has_backlog or self.is_waiting):
@@ -233,17 +233,19 @@ class ChannelSession:
         self._waiting, self._held = _Waiting.NOTHING, None
         self.counters = counters
         if agent is None:
-            effects = self._end(refusals.unknown_agent(envelope, self._source))
+            effects = self._end(refusals.describe_unknown_agent(envelope, self._source))
         else:
             effects = self._read_agent_envelope(agent, envelope, now, at)
-        return effects + self._process(now, at)
+        return effects + self._process_backlog_step(now, at)
 
     def lookup_failed(self, reason: str, now: float, at: float) -> list[Effect]:
         """The other answer to `FindAgent`: the agent may exist, but this node cannot tell."""
         assert self._waiting is _Waiting.KNOWN and self._held is not None
         envelope, _ = self._held
         self._waiting, self._held = _Waiting.NOTHING, None
-        return self._end(refusals.not_looked_up(envelope, self._source, reason)) + self._process(now, at)
+        return self._end(refusals.not_looked_up(envelope, self._source, reason)) + self._process_backlog_step(
+            now, at
+        )
 
     def challenge(self, counter: str) -> list[Effect]:
         """The answer to `ChallengeAgent`: sends a request with this number, which a recording cannot answer."""
@@ -251,24 +253,24 @@ class ChannelSession:
         _, opened = self._held
         assert opened is not None
         self._challenge = counter
-        return presence.question(counter, opened.message)
+        return presence.make_challenge(counter, opened.message)
 
-    def _find_answer(self, envelopes: list[bytes]) -> list[Effect]:
+    def _find_challenge_response(self, envelopes: list[bytes]) -> list[Effect]:
         """Finds the answer to the challenge. All other messages wait until then."""
         assert self.agent is not None
         for place, envelope in enumerate(envelopes):
-            body = presence.answer_body(envelope, self.key, self._challenge)
+            body = presence.read_challenge_response(envelope, self.key, self._challenge)
             if body is not None:
-                effects = self._keep(envelopes[:place] + envelopes[place + 1 :])
+                effects = self._buffer_envelopes(envelopes[:place] + envelopes[place + 1 :])
                 if self.closed:
                     return effects
                 self._waiting = _Waiting.BOUND
                 return [
                     *effects,
-                    *presence.acknowledgment(self._challenge, body, is_udp=self._rules.is_udp),
+                    *presence.make_acknowledgment(self._challenge, body, is_udp=self._rules.is_udp),
                     Bind(self.agent),
                 ]
-        return self._keep(envelopes)
+        return self._buffer_envelopes(envelopes)
 
     def bound(self, ok: bool, now: float, at: float, holder: str = ELSEWHERE) -> list[Effect]:
         """The answer to `Bind`. When it is refused, `holder` names the source of the agent's other connection."""
@@ -276,11 +278,11 @@ class ChannelSession:
         _, opened = self._held
         self._waiting, self._held = _Waiting.NOTHING, None
         if not ok:
-            return self._refuse_second(self.agent, holder)
+            return self._refuse_duplicate_connection(self.agent, holder)
         self.is_bound = True
         self._prefix = b"!" + self.agent.id.encode() + b"!"
         assert opened is not None
-        return self._read_message(self.agent, opened, at) + self._process(now, at)
+        return self._read_message(self.agent, opened, at) + self._process_backlog_step(now, at)
 
     def greeted(self, ok: bool, now: float, at: float) -> list[Effect]:
         """The answer to `AdmitAgent`."""
@@ -288,9 +290,9 @@ class ChannelSession:
         greeting = self.messages.greeting(self.agent)
         self._waiting = _Waiting.NOTHING
         if not ok:
-            return self._refuse_second(self.agent, ELSEWHERE)
+            return self._refuse_duplicate_connection(self.agent, ELSEWHERE)
         self.is_greeted = True
-        return [greeting, *self._process(now, at)]
+        return [greeting, *self._process_backlog_step(now, at)]
 
     def refuse_binding(self, why: str) -> list[Effect]:
         """The other answer to `Bind`: tells the agent the reason, so that it connects to another node."""
@@ -322,7 +324,7 @@ class ChannelSession:
         if self._key is None:
             return False
         try:
-            kind = agent_message.classify(envelope)
+            kind = agent_message.classify_envelope(envelope)
             if isinstance(kind, ClearPing):
                 return False
             message = agent_message.open_envelope(kind.rest, self._key).message
@@ -332,7 +334,7 @@ class ChannelSession:
             control.decode_from_agent(message), control.Startup
         )
 
-    def _refuse_second(self, agent: Agent, holder: str) -> list[Effect]:
+    def _refuse_duplicate_connection(self, agent: Agent, holder: str) -> list[Effect]:
         """Refuses a second connection of the agent."""
         effects = self._refuse(refusals.key_in_use(agent, self._source, holder))
         if self._rules.is_udp and self.is_bound:
@@ -346,47 +348,51 @@ class ChannelSession:
         prefix = self._prefix
         if self.is_bound and envelope.startswith(prefix) and len(envelope) > len(prefix):
             assert self.agent is not None
-            return self._open(self.agent, envelope[len(prefix) :], now, at)
+            return self._decrypt_and_read(self.agent, envelope[len(prefix) :], now, at)
         try:
-            found = agent_message.classify(envelope)
+            classified = agent_message.classify_envelope(envelope)
         except OpenFailure:
-            return self._end(refusals.malformed("(unknown)", self._source))
-        if isinstance(found, ClearPing):
+            return self._end(refusals.describe_malformed("(unknown)", self._source))
+        if isinstance(classified, ClearPing):
             if self._was_probed or not node_probe.is_probe(envelope):
                 return [SendClear(agent_message.PONG)]
             self._was_probed = True
             return [AnswerProbe(envelope)]
         agent = self.agent
-        if agent is not None and (not isinstance(found, ById) or found.id == agent.id):
+        if agent is not None and (not isinstance(classified, ById) or classified.id == agent.id):
             return self._read_agent_envelope(agent, envelope, now, at)
         if agent is not None:
             return self._end(
                 ChannelLogLine(logging.WARNING, f"Connection of agent '{agent.id}' spoke for another agent.")
             )
         self._waiting, self._held = _Waiting.KNOWN, (envelope, None)
-        return [FindAgent(identity=found.id) if isinstance(found, ById) else FindAgent(address=self._source)]
+        return [
+            FindAgent(identity=classified.id)
+            if isinstance(classified, ById)
+            else FindAgent(address=self._source)
+        ]
 
     def _read_agent_envelope(self, agent: Agent, envelope: bytes, now: float, at: float) -> list[Effect]:
-        found = agent_message.classify(envelope)
-        assert not isinstance(found, ClearPing)
-        if not covers(agent.ip, self._source):
-            return self._end(refusals.wrong_address(agent, self._source))
-        if not found.rest:
+        classified = agent_message.classify_envelope(envelope)
+        assert not isinstance(classified, ClearPing)
+        if not allows_source(agent.ip, self._source):
+            return self._end(refusals.describe_wrong_address(agent, self._source))
+        if not classified.rest:
             return self._end(ChannelLogLine(logging.WARNING, "Received message is empty"))
-        return self._open(agent, found.rest, now, at)
+        return self._decrypt_and_read(agent, classified.rest, now, at)
 
-    def _open(self, agent: Agent, sealed: bytes, now: float, at: float) -> list[Effect]:
+    def _decrypt_and_read(self, agent: Agent, sealed: bytes, now: float, at: float) -> list[Effect]:
         """Decrypts a message, checks its counters, and reads it once the agent is bound."""
         if self._key is None or self.agent is not agent:
-            self._key = agent_message.derive(agent.entry)
+            self._key = agent_message.derive_channel_key(agent.entry)
         try:
             opened = agent_message.open_envelope(sealed, self._key)
         except OpenFailure as failure:
-            refusal = refusals.not_opened(agent, self._source, sealed, failure)
+            refusal = refusals.describe_decryption_failure(agent, self._source, sealed, failure)
             return self._end(refusal, is_undecrypted=True)
         verdict = counters.check_counters(self.counters, opened.counters)
         if self._rules.verify_counters and verdict is not CounterVerdict.ACCEPT:
-            lines = refusals.old_counters(agent, self._source, opened, self.counters, verdict)
+            lines = refusals.describe_old_counters(agent, self._source, opened, self.counters, verdict)
             return self._end(*lines, is_undecrypted=True)
         self.step_bytes += max(len(sealed), len(opened.message))
         self.counters = opened.counters
@@ -398,7 +404,7 @@ class ChannelSession:
         self._held = (b"!%b!%b" % (agent.id.encode(), sealed), opened)
         if verdict is not CounterVerdict.ACCEPT and self._rules.asks_on_old_counters:
             self._waiting = _Waiting.PROVEN
-            return [refusals.replayed(agent, self._source), ChallengeAgent()]
+            return [refusals.describe_replay(agent, self._source), ChallengeAgent()]
         self._waiting = _Waiting.BOUND
         return [Bind(agent)]
 
@@ -411,7 +417,7 @@ class ChannelSession:
                 case AgentEnded() if self._rules.is_udp:
                     self.is_bound = self.is_greeted = False
                 case Answered(counter=counter, body=body) if counter == self._challenge:
-                    effects[-1:] = presence.acknowledgment(counter, body, is_udp=self._rules.is_udp)
+                    effects[-1:] = presence.make_acknowledgment(counter, body, is_udp=self._rules.is_udp)
         return effects
 
     def _end(self, *lines: ChannelLogLine, is_undecrypted: bool = False) -> list[Effect]:

@@ -10,9 +10,9 @@ from http.client import responses
 
 import httpx2
 
-from garrison.config.sections.reading import whole
+from garrison.config.sections.reading import parse_whole_number
 from garrison.core import version
-from garrison.outputs.connection_client import failure_text
+from garrison.outputs.connection_client import describe_failure
 from garrison.outputs.destination import DestinationUnavailable
 
 MAX_ANSWER_BYTES = 4 << 20
@@ -39,7 +39,7 @@ class DestinationAnswer:
         return f"HTTP {self.status} {responses.get(self.status, '')}".strip() + hint
 
 
-def basic_login(username: str, password: str) -> str:
+def basic_auth_header(username: str, password: str) -> str:
     """Return the value of `Authorization`; an empty text without a user."""
     return "Basic " + b64encode(f"{username}:{password}".encode()).decode() if username else ""
 
@@ -69,8 +69,8 @@ class HttpSender:
             finally:
                 await response.aclose()
         except httpx2.TransportError as error:
-            raise DestinationUnavailable(failure_text(error)) from None
-        wait_s = whole(response.headers.get("Retry-After", "")) or 0
+            raise DestinationUnavailable(describe_failure(error)) from None
+        wait_s = parse_whole_number(response.headers.get("Retry-After", "")) or 0
         return DestinationAnswer(response.status_code, bytes(received), min(wait_s, MAX_RETRY_AFTER_S))
 
     async def close(self) -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 from subprocess import DEVNULL, PIPE, STDOUT
 from typing import IO
 
-from garrison.core.process import exit_text
+from garrison.core.process import describe_exit_code
 from garrison.outputs.destination import DestinationUnavailable
 
 MAX_OUTPUT_BYTES = 16 << 20
@@ -93,4 +93,6 @@ async def run_program(
         transport.close()
     if status is None:
         return ProgramResult(-signal.SIGKILL, f"{path.name} printed more than {MAX_OUTPUT_BYTES >> 20} MiB")
-    return ProgramResult(status, f"{path.name} {exit_text(status)}: {output.last_line()}".removesuffix(": "))
+    return ProgramResult(
+        status, f"{path.name} {describe_exit_code(status)}: {output.last_line()}".removesuffix(": ")
+    )

@@ -13,10 +13,10 @@ from garrison.outputs.destination import DestinationUnavailable
 async def load_client_tls(config: TlsConfig | None, home: Path) -> ssl.SSLContext:
     """Return a context that verifies the server's certificate and name. Raises `DestinationUnavailable` with the faulty
     file."""
-    return await asyncio.to_thread(client_tls, config or TlsConfig(), home)
+    return await asyncio.to_thread(make_client_tls_context, config or TlsConfig(), home)
 
 
-def client_tls(config: TlsConfig, home: Path) -> ssl.SSLContext:
+def make_client_tls_context(config: TlsConfig, home: Path) -> ssl.SSLContext:
     """As `load_client_tls`. Blocking."""
     context, name = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), "the host's certificates"
     try:

@@ -36,7 +36,7 @@ class _IdPage(msgspec.Struct, rename={"scroll": "_scroll_id", "shards": "_shards
     hits: dict[str, list[dict[str, str]]] = {}
 
 
-def with_ids(agent: str, documents: Iterable[StateDocument]) -> dict[str, bytes]:
+def encode_documents_by_id(agent: str, documents: Iterable[StateDocument]) -> dict[str, bytes]:
     """Return the documents as JSON, by id."""
     texts = map(msgspec.json.encode, documents)
     return {f"{agent}_{hashlib.blake2b(text, digest_size=16).hexdigest()}": text for text in texts}
@@ -56,29 +56,34 @@ class StateIndexClient:
             template = msgspec.json.encode(self._index.template())
             await self._call("PUT", f"/_template/garrison-states-{self._index.name}", template, 0)
             await self._call("PUT", self._path, b"", 0)
-        found = await self._ask("GET", f"{self._path}/_settings/index.uuid", None, dict[str, Any])
-        match list(found.values()):
+        index_settings = await self._request_json(
+            "GET", f"{self._path}/_settings/index.uuid", None, dict[str, Any]
+        )
+        match list(index_settings.values()):
             case [{"settings": {"index": {"uuid": str(uuid)}}}]:
                 return uuid[:64]
         raise DestinationUnavailable(f"{self._path[1:]} is no single index")
 
     async def replace(self, agent: str, wanted: dict[str, bytes]) -> list[str]:
         """Return the reason for each document that the index refuses. Call it once for an agent after each `open`."""
-        present, quote = await self._ids(agent), msgspec.json.encode
+        present, quote = await self._fetch_document_ids(agent), msgspec.json.encode
         actions = [
-            b'{"create":{"_id":%b}}\n%b\n' % (quote(each), wanted[each]) for each in wanted.keys() - present
+            b'{"create":{"_id":%b}}\n%b\n' % (quote(document_id), wanted[document_id])
+            for document_id in wanted.keys() - present
         ]
-        actions += [b'{"delete":{"_id":%b}}\n' % quote(each) for each in present - wanted.keys()]
+        actions += [
+            b'{"delete":{"_id":%b}}\n' % quote(document_id) for document_id in present - wanted.keys()
+        ]
         refused: list[str] = []
         while page := actions[:PAGE_DOCUMENTS]:
             answer = await self._call("POST", self._path + bulk.BULK_PATH, b"".join(page), 0)
-            receipt = bulk.receipt_of(answer or b"", len(page))
+            receipt = bulk.parse_receipt(answer or b"", len(page))
             refused += receipt.refused.values()
             del actions[: receipt.done]
         return refused
 
-    async def _ids(self, agent: str) -> set[str]:
-        found: set[str] = set()
+    async def _fetch_document_ids(self, agent: str) -> set[str]:
+        document_ids: set[str] = set()
         path = f"{self._path}/_search"
         body = {
             "size": PAGE_DOCUMENTS,
@@ -87,18 +92,18 @@ class StateIndexClient:
             "query": {"term": {"agent.id": agent}},
         }
         for _ in range(MAX_PAGES):
-            page = await self._ask("POST", f"{path}?scroll=1m&{_IDS}", body, _IdPage)
+            page = await self._request_json("POST", f"{path}?scroll=1m&{_IDS}", body, _IdPage)
             hits = page.hits.get("hits", [])[:PAGE_DOCUMENTS]
-            found.update(hit.get("_id", "")[:512] for hit in hits)
+            document_ids.update(hit.get("_id", "")[:512] for hit in hits)
             path, body = "/_search/scroll", {"scroll_id": page.scroll}
             if page.timed_out or page.shards.get("failed"):
                 break
             if len(hits) < PAGE_DOCUMENTS:
                 await self._call("DELETE", path, msgspec.json.encode(body), 404)
-                return found
+                return document_ids
         raise DestinationUnavailable(f"{self._path[1:]} did not list all documents of agent {agent}")
 
-    async def _ask(self, method: str, path: str, body: object, kind: type[_Answer]) -> _Answer:
+    async def _request_json(self, method: str, path: str, body: object, kind: type[_Answer]) -> _Answer:
         answer = await self._call(method, path, msgspec.json.encode(body) if body else b"", 0)
         try:
             return msgspec.json.decode(answer or b"", type=kind)

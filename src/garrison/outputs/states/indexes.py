@@ -18,7 +18,7 @@ from garrison.hosts.tables import Cell, HostTable
 StateDocument = dict[str, Any]
 
 
-def _time(value: Any) -> str | None:
+def _normalize_time(value: Any) -> str | None:
     """Seconds since 1970, or a time such as `2026/11/05 10:00:00` in UTC. Agents send 0 or -1 for never."""
     try:
         at = datetime.fromtimestamp(float(value), UTC)
@@ -28,14 +28,18 @@ def _time(value: Any) -> str | None:
     return f"{at:%Y-%m-%dT%H:%M:%S}.000Z" if at.timestamp() > 0 else None
 
 
-def _whole(bits: int, *, factor: int = 1, is_signed: bool = True) -> Callable[[Any], int | None]:
+def _make_integer_converter(
+    bits: int, *, factor: int = 1, is_signed: bool = True
+) -> Callable[[Any], int | None]:
     valid = range(-(1 << bits) if is_signed else 0, 1 << bits)
     return lambda value: number if (number := int(value) * factor) in valid else None
 
 
-def _addresses(value: Any) -> str | list[str]:
-    found = [str(ipaddress.ip_address(each.strip().partition("%")[0])) for each in str(value).split(",")]
-    return found if len(found) > 1 else found[0]
+def _parse_addresses(value: Any) -> str | list[str]:
+    addresses = [
+        str(ipaddress.ip_address(address.strip().partition("%")[0])) for address in str(value).split(",")
+    ]
+    return addresses if len(addresses) > 1 else addresses[0]
 
 
 _KINDS: dict[str, tuple[str, Callable[[Any], Any]]] = {
@@ -45,15 +49,15 @@ _KINDS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "words": ("keyword", str.split),
     "family": ("keyword", lambda value: "IPv6" if value else "IPv4"),
     "count": ("long", lambda value: len(value.split())),
-    "long": ("long", _whole(63)),
-    "unsigned": ("long", _whole(63, is_signed=False)),
-    "kib": ("long", _whole(63, factor=1024)),
-    "integer": ("integer", _whole(31)),
-    "short": ("short", _whole(15)),
+    "long": ("long", _make_integer_converter(63)),
+    "unsigned": ("long", _make_integer_converter(63, is_signed=False)),
+    "kib": ("long", _make_integer_converter(63, factor=1024)),
+    "integer": ("integer", _make_integer_converter(31)),
+    "short": ("short", _make_integer_converter(15)),
     "percent": ("float", lambda value: value / 100 if 0 <= value <= 100 else None),
     "flag": ("boolean", lambda value: value in (1, "enabled")),
-    "time": ("date", _time),
-    "ip": ("ip", _addresses),
+    "time": ("date", _normalize_time),
+    "ip": ("ip", _parse_addresses),
 }
 """Each kind of field with its type in the index, and the conversion of a cell."""
 
@@ -66,14 +70,14 @@ class StateField(NamedTuple):
     kind: str
 
 
-def _fields(text: str) -> tuple[StateField, ...]:
+def _parse_fields(text: str) -> tuple[StateField, ...]:
     """Return the fields of `NAME=COLUMN:KIND ...`. The column is by default the name with `_` for each dot."""
-    found = []
+    fields = []
     for word in text.split():
         names, _, kind = word.partition(":")
         name, _, column = names.partition("=")
-        found.append(StateField(name, column or name.replace(".", "_"), kind))
-    return tuple(found)
+        fields.append(StateField(name, column or name.replace(".", "_"), kind))
+    return tuple(fields)
 
 
 _AGENT = "agent.id agent.name agent.version wazuh.cluster.name wazuh.schema.version"
@@ -152,7 +156,7 @@ class StateIndex(NamedTuple):
 
     def document(self, cells: Mapping[str, Cell]) -> StateDocument:
         """Return the document of a row. `cells` also has the columns that begin with `agent_` and `wazuh_`."""
-        cells = {**cells, **_computed(cells), "wazuh_schema_version": self.schema_version}
+        cells = {**cells, **_compute_derived_cells(cells), "wazuh_schema_version": self.schema_version}
         document: StateDocument = {}
         for name, column, kind in self.fields:
             if (cell := cells.get(column)) in (None, "", " "):
@@ -179,7 +183,7 @@ class StateIndex(NamedTuple):
         }
 
 
-def _computed(cells: Mapping[str, Cell]) -> dict[str, Cell]:
+def _compute_derived_cells(cells: Mapping[str, Cell]) -> dict[str, Cell]:
     match cells:
         case {"ram_total": int(total), "ram_free": int(free)}:
             return {"ram_used": max(0, total - free)}
@@ -189,7 +193,7 @@ def _computed(cells: Mapping[str, Cell]) -> dict[str, Cell]:
 
 
 INVENTORY_INDEXES = tuple(
-    StateIndex(f"inventory-{name}", table, "1.0", _fields(f"{_AGENT} agent.host.ip:ip {text}"))
+    StateIndex(f"inventory-{name}", table, "1.0", _parse_fields(f"{_AGENT} agent.host.ip:ip {text}"))
     for (name, table), text in _INVENTORY.items()
 )
 
@@ -204,7 +208,7 @@ VULNERABILITY_INDEX = StateIndex(
     "vulnerabilities",
     tables.OSINFO,
     "1.0.0",
-    _fields(f"""{_AGENT} host.os.full=os_full host.os.name=os_name host.os.version=os_version host.os.kernel=release
+    _parse_fields(f"""{_AGENT} host.os.full=os_full host.os.name=os_name host.os.version=os_version host.os.kernel=release
         host.os.platform=os_platform host.os.type=os_platform"""),
     {f"vulnerability.{name}": kind for kind, names in _FINDING_TYPES.items() for name in names.split()}
     | {f"package.{name}": "keyword" for name in ("name", "version", "architecture", "type")},

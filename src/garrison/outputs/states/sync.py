@@ -20,12 +20,12 @@ from garrison.core.errors import GarrisonError
 from garrison.core.files import make_folder, write_atomic
 from garrison.core.tasks import Stop, pause
 from garrison.hosts.reader import read_hosts
-from garrison.hosts.schema import agent_number, agent_text, store_path
+from garrison.hosts.schema import agent_number, format_agent_id, store_path
 from garrison.hosts.tables import Cell
 from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import DestinationConnection
 from garrison.outputs.destination import OutputContext
-from garrison.outputs.states.index_client import StateIndexClient, with_ids
+from garrison.outputs.states.index_client import StateIndexClient, encode_documents_by_id
 from garrison.outputs.states.indexes import INVENTORY_INDEXES, VULNERABILITY_INDEX, StateIndex
 from garrison.outputs.states.ports import StateSources
 
@@ -94,32 +94,32 @@ class StateIndexSync:
     async def _send_all(self) -> None:
         now = self._context.clock.monotonic()
         is_check = now - self._checked_at >= CHECK_EVERY_S
-        self._sent = self._sent or await asyncio.to_thread(self._load)
+        self._sent = self._sent or await asyncio.to_thread(self._load_sent_revisions)
         await asyncio.to_thread(self._read_revisions, is_check)
         if not any(self._revisions.values()):
             return
         for index in tuple(self._order):
             self._order.rotate(-1)
-            if (revisions := await self._wanted(index)) is not None:
-                await self._send(index, revisions, is_check)
+            if (revisions := await self._wanted_revisions(index)) is not None:
+                await self._sync_index(index, revisions, is_check)
         if is_check:
             self._checked_at = now
-            await asyncio.to_thread(self._save)
+            await asyncio.to_thread(self._save_sent_revisions)
 
-    async def _wanted(self, index: StateIndex) -> Mapping[str, str] | None:
+    async def _wanted_revisions(self, index: StateIndex) -> Mapping[str, str] | None:
         """Return the revision of each agent; None while the findings are not known."""
         hosts = self._revisions[index.table.name]
         if index is not VULNERABILITY_INDEX:
             return hosts
-        found = await self._sources.finding_revisions()
+        finding_revisions = await self._sources.finding_revisions()
         # Hosts without findings count too, because another master may have sent some.
-        return None if found is None else {**dict.fromkeys(hosts, ""), **found}
+        return None if finding_revisions is None else {**dict.fromkeys(hosts, ""), **finding_revisions}
 
-    async def _send(self, index: StateIndex, revisions: Mapping[str, str], is_check: bool) -> None:
+    async def _sync_index(self, index: StateIndex, revisions: Mapping[str, str], is_check: bool) -> None:
         sent = self._sent[index.name]
         if revisions == sent.agents and sent.uuid and not is_check:
             return
-        client = StateIndexClient(self._call, index, self._sources.cluster)
+        client = StateIndexClient(self._call_indexer, index, self._sources.cluster)
         if (uuid := await client.open()) != sent.uuid:
             sent.uuid, sent.agents = uuid, {}
         due = {agent for agent, _ in revisions.items() ^ sent.agents.items()}
@@ -134,7 +134,7 @@ class StateIndexSync:
                 "wazuh_cluster_name": self._sources.cluster,
                 **self._sources.agent_cells(agent),
             }
-            wanted = await asyncio.to_thread(self._documents, index, agent, about, findings)
+            wanted = await asyncio.to_thread(self._build_documents, index, agent, about, findings)
             self._refusals.pop((index.name, agent), None)
             if refused := await client.replace(agent, wanted):
                 text = f"wazuh-states-{index.name} refused {len(refused)} documents of agent {agent}: {refused[0]}"
@@ -147,7 +147,7 @@ class StateIndexSync:
             else:
                 sent.agents.pop(agent, None)
 
-    async def _call(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
+    async def _call_indexer(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
         async with self._connection.started() as indexer:
             # A thread has imported it by now; the import of httpx2 would hold up the node.
             from garrison.outputs.destinations.indexer.client import IndexerDestination
@@ -165,10 +165,12 @@ class StateIndexSync:
             self._moment = hosts.moment
         if is_check:
             self._revisions = {table.name: {} for table in tables}
-        for each in changed:
-            self._revisions[each.table.name][agent_text(each.agent)] = str(each.changed)
+        for table_facts in changed:
+            self._revisions[table_facts.table.name][format_agent_id(table_facts.agent)] = str(
+                table_facts.changed
+            )
 
-    def _documents(
+    def _build_documents(
         self,
         index: StateIndex,
         agent: str,
@@ -181,11 +183,11 @@ class StateIndexSync:
                 for row in hosts.rows(index.table, [agent_number(agent)])
             ]
         if findings is None:
-            return with_ids(agent, rows)
+            return encode_documents_by_id(agent, rows)
         host = rows[0] if rows else index.document(about)
-        return with_ids(agent, ({**host, **finding} for finding in findings))
+        return encode_documents_by_id(agent, ({**host, **finding} for finding in findings))
 
-    def _load(self) -> dict[str, _SentRevisions]:
+    def _load_sent_revisions(self) -> dict[str, _SentRevisions]:
         try:
             saved = msgspec.json.decode(self._path.read_bytes(), type=dict[str, _SentRevisions])
         except (OSError, ValueError):  # all agents are compared then
@@ -194,6 +196,6 @@ class StateIndexSync:
         saved.pop(VULNERABILITY_INDEX.name, None)
         return {index.name: saved.get(index.name) or _SentRevisions() for index in _INDEXES}
 
-    def _save(self) -> None:
+    def _save_sent_revisions(self) -> None:
         make_folder(self._path.parent)
         write_atomic(self._path, msgspec.json.encode(self._sent), durable=False)

@@ -63,9 +63,9 @@ class AcceptorAnswers:
         """The answer to a question of `acceptor`."""
         match request:
             case LookUpAgent(identity=identity, address=address):
-                return await self._find(acceptor, identity, address)
+                return await self._find_agent(acceptor, identity, address)
             case Claim(identity=identity):
-                return await self._claim(acceptor, identity)
+                return await self._claim_agent(acceptor, identity)
             case MayTake(identity=identity):
                 return await self._deps.cluster.may_take(identity)
             case AskProbeAnswer(probe=probe):
@@ -82,19 +82,19 @@ class AcceptorAnswers:
                 return (await bundle.read())[offset : offset + PART_BYTES]
         raise PeerError("a question that the hub does not know")
 
-    async def _find(
+    async def _find_agent(
         self, acceptor: AcceptorHandle, identity: str | None, address: str | None
     ) -> LookedUpAgent:
         keys = self._deps.keys
         agent = await keys.find(identity) if identity is not None else await keys.find_address(address or "")
         if agent is None:
             return LookedUpAgent(None, None, None)
-        pair = await self._last_pair(agent.id, acceptor) if self._has_counters else None
+        pair = await self._fetch_last_counters(agent.id, acceptor) if self._has_counters else None
         agent = keys.agent(agent.id) or agent
         self._sent_agents.add(agent.id)
         return LookedUpAgent(agent, pair, self._sums.of(agent.groups))
 
-    async def _last_pair(self, identity: str, asking: AcceptorHandle) -> Counters | None:
+    async def _fetch_last_counters(self, identity: str, asking: AcceptorHandle) -> Counters | None:
         """The agent's last counters, from the acceptor that serves it or from the last report."""
         holder = self._claims.holder(identity)
         if holder is not None and holder != asking.number:
@@ -103,7 +103,7 @@ class AcceptorAnswers:
                 return answer.pair
         return self._pairs.get(identity)
 
-    async def _claim(self, acceptor: AcceptorHandle, identity: str) -> Claimed:
+    async def _claim_agent(self, acceptor: AcceptorHandle, identity: str) -> Claimed:
         """Gives the agent to `acceptor`, unless another acceptor has a fresh connection of it."""
         for _ in range(len(self._acceptors) + 1):
             holder = self._claims.holder(identity)
@@ -121,7 +121,7 @@ class AcceptorAnswers:
             self._claims.leave(identity, holder)
         return Claimed("")
 
-    def note_pair(self, identity: str, pair: Counters) -> None:
+    def record_counters(self, identity: str, pair: Counters) -> None:
         """Remembers the last counters of an agent that left."""
         self._pairs[identity] = max(pair, self._pairs.get(identity, pair))
 
@@ -133,7 +133,9 @@ class AcceptorAnswers:
         """The messages about a new record of an agent; empty when no acceptor knows the agent."""
         messages: list[Message] = []
         if agent.id in self._sent_agents:
-            messages += [BundleChanged(groups, md5) for groups, md5 in self._sums.of_changed(agent.groups)]
+            messages += [
+                BundleChanged(groups, md5) for groups, md5 in self._sums.unsent_checksums(agent.groups)
+            ]
             messages.append(AgentChanged(agent))
         if agent.removed:
             self._sent_agents.discard(agent.id)

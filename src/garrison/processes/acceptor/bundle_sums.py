@@ -20,10 +20,10 @@ class BundleSums:
     def of(self, groups: Groups) -> str | None:
         """The checksum for an agent's groups. The caller sends it."""
         groups = groups or DEFAULT_GROUPS
-        self._sent[groups] = md5 = self._now(groups)
+        self._sent[groups] = md5 = self._current_checksum(groups)
         return md5
 
-    def of_changed(self, groups: Groups) -> Iterator[tuple[Groups, str | None]]:
+    def unsent_checksums(self, groups: Groups) -> Iterator[tuple[Groups, str | None]]:
         """The checksum to send before an agent gets these groups; nothing when it was sent before."""
         groups = groups or DEFAULT_GROUPS
         if groups not in self._sent:
@@ -31,10 +31,14 @@ class BundleSums:
 
     def changed(self) -> list[tuple[Groups, str | None]]:
         """The checksums that changed since they were sent. The caller sends them."""
-        found = [(groups, md5) for groups, sent in self._sent.items() if (md5 := self._now(groups)) != sent]
-        self._sent.update(found)
-        return found
+        changes = [
+            (groups, md5)
+            for groups, sent in self._sent.items()
+            if (md5 := self._current_checksum(groups)) != sent
+        ]
+        self._sent.update(changes)
+        return changes
 
-    def _now(self, groups: Groups) -> str | None:
+    def _current_checksum(self, groups: Groups) -> str | None:
         bundle = self._bundles.bundle(groups)
         return bundle.md5 if bundle is not None else None

@@ -26,7 +26,7 @@ class AcceptorClaims:
 
     def count(self, acceptor: int) -> int:
         """Number of agents of one acceptor."""
-        return sum(each == acceptor for each in self._holder.values())
+        return sum(holder == acceptor for holder in self._holder.values())
 
     def take(self, identity: str, acceptor: int) -> None:
         """Gives the agent to the acceptor."""
@@ -39,7 +39,7 @@ class AcceptorClaims:
 
     def drop(self, acceptor: int) -> list[str]:
         """Frees all agents of an acceptor that ended, and returns their ids."""
-        gone = [identity for identity, each in self._holder.items() if each == acceptor]
+        gone = [identity for identity, holder in self._holder.items() if holder == acceptor]
         for identity in gone:
             del self._holder[identity]
         return gone

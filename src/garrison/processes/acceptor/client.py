@@ -21,7 +21,7 @@ from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import Stop, TaskSet, every
 from garrison.ingest.agent_requests import CANNOT_SEND
 from garrison.ingest.listener import max_agents, max_connections, open_socket
-from garrison.ingest.ports import AgentServerDependencies, AgentTraffic, IntakeReport, joined_reports
+from garrison.ingest.ports import AgentServerDependencies, AgentTraffic, IntakeReport, merge_reports
 from garrison.processes import messages
 from garrison.processes.acceptor.answers import AcceptorAnswers
 from garrison.processes.acceptor.claims import AcceptorClaims
@@ -106,10 +106,10 @@ class AcceptorPool:
             self._deps.clock,
             self._deps.entropy,
             begin=begin,
-            receive=lambda message: self._receive(acceptor, message),
+            receive=lambda message: self._handle_message(acceptor, message),
             answer=answer,
             events=lambda: self.events.open(acceptor),
-            ended=lambda how: self._ended(acceptor, how),
+            ended=lambda how: self._handle_process_exit(acceptor, how),
         )
 
     # -- life
@@ -143,7 +143,7 @@ class AcceptorPool:
             for acceptor in self._acceptors:
                 acceptor.child.send(message)
 
-    def _ended(self, acceptor: AcceptorHandle, how: str) -> None:
+    def _handle_process_exit(self, acceptor: AcceptorHandle, how: str) -> None:
         """Logs the loss of a process, and frees its agents."""
         agents = sorted({*self._claims.drop(acceptor.number), *acceptor.deserted})
         acceptor.deserted.clear()
@@ -159,9 +159,9 @@ class AcceptorPool:
         )
         self.events.ended(acceptor)
         acceptor.figures = NO_FIGURES
-        self._receive(acceptor, messages.ChildReady(False))
+        self._handle_message(acceptor, messages.ChildReady(False))
 
-    def _receive(self, acceptor: AcceptorHandle, message: Message) -> None:
+    def _handle_message(self, acceptor: AcceptorHandle, message: Message) -> None:
         statuses = self._deps.statuses
         match message:
             case messages.AgentKeepalive(
@@ -177,7 +177,7 @@ class AcceptorPool:
                 self._claims.leave(identity, acceptor.number)
                 acceptor.deserted.discard(identity)
                 if pair is not None:
-                    self._answers.note_pair(identity, pair)
+                    self._answers.record_counters(identity, pair)
                 acceptor.figures = structs.replace(acceptor.figures, departing=departing, offered=offered)
             case messages.AgentStarted(identity=identity, session=session, version=version):
                 statuses.record_startup(identity, session, version)
@@ -191,9 +191,9 @@ class AcceptorPool:
                 statuses.record_refusal(identity, code)
             case messages.ChildReady(is_open=is_open):
                 acceptor.is_open = is_open
-                if all(each.is_open for each in self._acceptors):
+                if all(handle.is_open for handle in self._acceptors):
                     self.listening.set()
-                elif not any(each.is_open for each in self._acceptors):
+                elif not any(handle.is_open for handle in self._acceptors):
                     self.listening.clear()
             case _:
                 raise PeerError("a message that acceptors do not send")
@@ -216,21 +216,21 @@ class AcceptorPool:
         return self._claims.ids()
 
     def max_agents(self) -> int:
-        reported = sum(each.figures.max_agents for each in self._acceptors)
+        reported = sum(acceptor.figures.max_agents for acceptor in self._acceptors)
         by_files = reported or len(self._acceptors) * max_agents(max_connections())
         return min(self._options.garrison_max_agents or by_files, by_files)
 
     def waiting(self) -> int:
-        return sum(each.figures.waiting for each in self._acceptors)
+        return sum(acceptor.figures.waiting for acceptor in self._acceptors)
 
     def delayed(self) -> int:
-        return sum(each.figures.delayed for each in self._acceptors)
+        return sum(acceptor.figures.delayed for acceptor in self._acceptors)
 
     def departing(self) -> int:
-        return sum(each.figures.departing for each in self._acceptors)
+        return sum(acceptor.figures.departing for acceptor in self._acceptors)
 
     def report(self) -> IntakeReport:
-        return joined_reports([acceptor.figures.report for acceptor in self._acceptors])
+        return merge_reports([acceptor.figures.report for acceptor in self._acceptors])
 
     # -- orders; see `AgentServer`
 
@@ -293,13 +293,13 @@ class AcceptorPool:
         """The state of each acceptor, for operators."""
         return [
             ProcessStatus(
-                name=each.name,
-                pid=each.child.pid,
-                open=each.is_open,
-                agents=self._claims.count(each.number),
-                starts=each.child.starts,
-                events=each.received,
-                dropped=each.figures.dropped,
+                name=acceptor.name,
+                pid=acceptor.child.pid,
+                open=acceptor.is_open,
+                agents=self._claims.count(acceptor.number),
+                starts=acceptor.child.starts,
+                events=acceptor.received,
+                dropped=acceptor.figures.dropped,
             )
-            for each in self._acceptors
+            for acceptor in self._acceptors
         ]

@@ -136,7 +136,7 @@ class AcceptorEvents:
 
     async def end(self, acceptors: list[AcceptorHandle]) -> None:
         """Takes the last events of all acceptors while there is room for them."""
-        streams = [*self._ending, *(each.stream for each in acceptors if each.stream is not None)]
+        streams = [*self._ending, *(acceptor.stream for acceptor in acceptors if acceptor.stream is not None)]
         try:
             async with asyncio.timeout(REST_WITHIN_S):
                 for stream in streams:
@@ -149,4 +149,6 @@ class AcceptorEvents:
 
     def is_complete(self, acceptors: list[AcceptorHandle]) -> bool:
         """True when every event that an acceptor received has arrived here."""
-        return not self._ending and all(each.received >= each.figures.offered for each in acceptors)
+        return not self._ending and all(
+            acceptor.received >= acceptor.figures.offered for acceptor in acceptors
+        )

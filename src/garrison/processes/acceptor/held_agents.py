@@ -33,7 +33,7 @@ class HeldAgents:
 
     def learn(self, agent: Agent, md5: str | None) -> None:
         """Remembers an agent that was looked up, and the checksum of its groups' bundle."""
-        self.note_sum(agent.groups or DEFAULT_GROUPS, md5)
+        self.record_bundle_checksum(agent.groups or DEFAULT_GROUPS, md5)
         if agent.id in self._held:
             self._held[agent.id] = agent
             return
@@ -60,10 +60,10 @@ class HeldAgents:
             else:
                 table[agent.id] = agent
 
-    def note_sum(self, groups: tuple[str, ...], md5: str | None) -> None:
+    def record_bundle_checksum(self, groups: tuple[str, ...], md5: str | None) -> None:
         """Remembers the checksum of the groups' bundle; None when there is no bundle."""
         self._sums[groups] = md5
 
-    def sum_of(self, groups: tuple[str, ...]) -> str | None:
+    def bundle_checksum(self, groups: tuple[str, ...]) -> str | None:
         """The checksum of the groups' bundle."""
         return self._sums.get(groups)

@@ -12,7 +12,7 @@ from garrison.core.errors import PeerError
 from garrison.core.tasks import Stop, pause, start
 from garrison.ingest.ports import AgentEvent
 from garrison.ingest.server import AgentServer
-from garrison.pipeline.event_batch import event_of
+from garrison.pipeline.event_batch import to_event
 from garrison.processes.acceptor.held_agents import HeldAgents
 from garrison.processes.control_link import ControlLink, ProcessUnavailable
 from garrison.processes.event_link import EventSender
@@ -141,11 +141,11 @@ class BundleReader:
             return self._kept[md5]
         task = self._reading.get(md5)
         if task is None:
-            task = self._reading[md5] = start(self._fetch(groups, md5), name="bundle")
+            task = self._reading[md5] = start(self._fetch_bundle(groups, md5), name="bundle")
             task.add_done_callback(lambda done: self._reading.pop(md5, None))
         return await asyncio.shield(task)
 
-    async def _fetch(self, groups: tuple[str, ...], md5: str) -> bytes:
+    async def _fetch_bundle(self, groups: tuple[str, ...], md5: str) -> bytes:
         parts: list[bytes] = []
         size = 0
         while True:
@@ -157,10 +157,10 @@ class BundleReader:
             parts.append(part)
             size += len(part)
         data = b"".join(parts)
-        self._keep(md5, data)
+        self._cache_bundle(md5, data)
         return data
 
-    def _keep(self, md5: str, data: bytes) -> None:
+    def _cache_bundle(self, md5: str, data: bytes) -> None:
         self._kept[md5] = data
         self._kept_bytes += len(data)
         while self._kept_bytes > MAX_KEPT_BUNDLE_BYTES:
@@ -193,24 +193,24 @@ class HubPorts:
 
     async def find(self, identity: str) -> Agent | None:
         """See `AgentKeys`."""
-        return self._known(await self._link.ask(LookUpAgent(identity, None)))
+        return self._handle_lookup_response(await self._link.ask(LookUpAgent(identity, None)))
 
     async def find_address(self, ip: str) -> Agent | None:
         """See `AgentKeys`."""
-        return self._known(await self._link.ask(LookUpAgent(None, ip)))
+        return self._handle_lookup_response(await self._link.ask(LookUpAgent(None, ip)))
 
-    def _known(self, answer: object) -> Agent | None:
+    def _handle_lookup_response(self, answer: object) -> Agent | None:
         if not isinstance(answer, LookedUpAgent):
             raise PeerError("the hub's answer has the wrong type")
         if answer.agent is not None:
             self.held.learn(answer.agent, answer.bundle_md5)
             if answer.pair is not None and self.server is not None:
-                self.server.driver.counters.note_pair(answer.agent.id, answer.pair)
+                self.server.driver.counters.record_counters(answer.agent.id, answer.pair)
         return answer.agent
 
     def bundle(self, groups: tuple[str, ...]) -> HubBundle | None:
         """See `Bundles`."""
-        md5 = self.held.sum_of(groups)
+        md5 = self.held.bundle_checksum(groups)
         return HubBundle(groups, md5, self._reader.read) if md5 is not None else None
 
     # -- statuses
@@ -226,7 +226,7 @@ class HubPorts:
 
     def record_seen(self, seen: Sequence[tuple[str, str]]) -> Sequence[str]:
         self._reports.add_seen(seen)
-        self._report_soon()
+        self._schedule_reports()
         if not self._wanted_keepalives:
             return ()
         wanted = [identity for identity, _ in seen if identity in self._wanted_keepalives]
@@ -249,9 +249,9 @@ class HubPorts:
 
     def _report(self, report: Report) -> None:
         self._reports.add(report)
-        self._report_soon()
+        self._schedule_reports()
 
-    def _report_soon(self) -> None:
+    def _schedule_reports(self) -> None:
         if self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(REPORT_WITHIN_S, self.send_reports)
 
@@ -302,7 +302,7 @@ class HubPorts:
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
         for event in batch:
-            self._outlet.add(event_of(event))
+            self._outlet.add(to_event(event))
         return self._outlet.has_room and self._link.has_room
 
     async def wait_for_room(self) -> None:

@@ -25,7 +25,7 @@ from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, EventCounts
 from garrison.pipeline.progress import WrittenEvents
 from garrison.processes import messages
 from garrison.processes.acceptor.hub_client import HubPorts, watch_hub
-from garrison.processes.child import HubChild, begin_logs, begin_process
+from garrison.processes.child import HubChild, init_child_logs, init_child_process
 from garrison.processes.control_link import ControlLink
 from garrison.processes.event_link import EventSender
 from garrison.processes.messages import (
@@ -67,7 +67,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
         """Runs from the hub's first message to its last one."""
         begin = await self._begin
         home = Home(Path(begin.home))
-        begin_logs(home)
+        init_child_logs(home)
         journal = WriteAheadLog(
             home, begin.options.garrison_event_journal, f"acceptor{begin.number}", self._clock
         )
@@ -94,7 +94,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
         for reason in begin.shut:
             server.refuse_new_agents(reason)
         task_set = TaskSet("acceptor")
-        task_set.start(self._send_figures(server), name="figures")
+        task_set.start(self._send_metrics_periodically(server), name="figures")
         task_set.start(self._send_once_open(server), name="opened")
         task_set.start(watch_hub(self.link, server, self._clock, self._stop), name="hub")
         freeze()
@@ -121,7 +121,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
                 "This acceptor ended before it could send all its events to the node. The rest is lost."
             )
 
-    async def _send_figures(self, server: AgentServer) -> None:
+    async def _send_metrics_periodically(self, server: AgentServer) -> None:
         waves, turn = ConnectionWaves(), 0
         while await pause(self._clock, FIGURES_EVERY_S, self._stop):
             self._send_state(server)
@@ -165,9 +165,9 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
             return
         if self._server is None:
             raise PeerError("an order before the beginning")
-        self._do(self._server, message)
+        self._execute_command(self._server, message)
 
-    def _do(self, server: AgentServer, message: Message) -> None:
+    def _execute_command(self, server: AgentServer, message: Message) -> None:
         match message:
             case messages.HandOver(reason=reason):
                 server.hand_over(reason)
@@ -185,7 +185,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
             case messages.ServedElsewhere(identity=identity, node=node):
                 server.served_elsewhere(identity, node)
             case messages.BundleChanged(groups=groups, md5=md5):
-                self._ports.held.note_sum(groups, md5)
+                self._ports.held.record_bundle_checksum(groups, md5)
             case _:
                 raise PeerError("an order that acceptors do not know")
 
@@ -213,5 +213,5 @@ async def _serve() -> None:
 
 
 if __name__ == "__main__":
-    begin_process()
+    init_child_process()
     uvloop.run(_serve())

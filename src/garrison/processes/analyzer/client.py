@@ -73,10 +73,10 @@ class AnalyzerClient:
             clock,
             entropy,
             begin=lambda: BeginAnalyzer(str(self._home.root), self._host_name, self.ruleset.config),
-            receive=self._receive,
-            answer=self._answer,
+            receive=self._handle_message,
+            answer=self._reject_request,
             events=self.events.make_sender,
-            ended=self._ended,
+            ended=self._handle_process_exit,
         )
 
     async def run(self, stop: Stop) -> None:
@@ -97,27 +97,27 @@ class AnalyzerClient:
             if left := self.events.waiting_batches:
                 log.error("%d batches of events came after the analyzer's end and are lost.", left)
 
-    def _receive(self, message: Message) -> None:
+    def _handle_message(self, message: Message) -> None:
         match message:
             case AnalyzerFigures():
                 self.events.update(message)
             case messages.EventsWritten(count=count):
-                self.events.note_written(count)
+                self.events.record_written(count)
             case messages.ResponseOrdered(order=order):
                 self._listeners.on_response(order)
             case messages.RequestResults(agent=agent, policy=policy, is_first=is_first):
                 self._listeners.on_dump_request(DumpRequest(agent, policy, is_first))
             case messages.ChildReady():
-                self._task_set.start(self._open(), name="open")
+                self._task_set.start(self._send_initial_state(), name="open")
             case messages.Alerts(batch=batch):
                 self._listeners.on_alerts(batch)
             case _:
                 raise PeerError("a message that analyzers do not send")
 
-    async def _answer(self, request: Request) -> Value:
+    async def _reject_request(self, request: Request) -> Value:
         raise PeerError("analyzers ask nothing")
 
-    async def _open(self) -> None:
+    async def _send_initial_state(self) -> None:
         """Sends the facts about agents that alerts contain, then the events."""
         link = self._child.link
         self.watch_alerts(self._min_level)
@@ -131,7 +131,7 @@ class AnalyzerClient:
         if self._child.link is link and self.events.begin():
             self._was_open = True
 
-    def _ended(self, how: str) -> None:
+    def _handle_process_exit(self, how: str) -> None:
         self._earlier_counts += self.events.figures.counts
         again, lost = self.events.ended()
         self.lost_events += lost

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from garrison.core.clock import Clock
 from garrison.core.tally import AlertCounts
 from garrison.ingest.ports import AgentEvent
-from garrison.pipeline.event_batch import Event, count_events, decode_events, event_of
+from garrison.pipeline.event_batch import Event, count_events, decode_events, to_event
 from garrison.pipeline.event_counts_store import HUB, WRITTEN, EventCounts
 from garrison.pipeline.progress import WrittenEvents
 from garrison.processes.event_link import EventSender
@@ -85,7 +85,7 @@ class AnalyzerEvents:
     def update(self, figures: AnalyzerFigures) -> None:
         """Takes the analyzer's figures, and drops the events that it has written."""
         self.figures = figures
-        self.note_written(figures.written)
+        self.record_written(figures.written)
 
     def close(self) -> None:
         """Ends the stream after everything was sent."""
@@ -100,11 +100,11 @@ class AnalyzerEvents:
         if self._sender is not None:
             taken = self._sender.offered
             written = max(self.figures.written, self._counts.read(WRITTEN) - self._written_before)
-            self.note_written(written)
+            self.record_written(written)
             self._again = [item for end, item in self._unwritten if end > self._sent_again]
             self._unwritten.clear()
             self._unwritten_bytes = 0
-            again = sum(map(_count, self._again))
+            again = sum(map(_event_count, self._again))
             lost = max(0, taken - written - again)
         self._earlier_events += taken - again
         self._earlier_alerts += self.figures.alerts
@@ -112,11 +112,11 @@ class AnalyzerEvents:
         self._written.advance(self._earlier_events)  # with the dropped ones, so that nobody sends them again
         return again, lost
 
-    def note_written(self, written: int) -> None:
+    def record_written(self, written: int) -> None:
         """The current analyzer has written this number of events."""
         self._written.advance(self._earlier_events + written)
         while self._unwritten and self._unwritten[0][0] <= written:
-            self._unwritten_bytes -= _size(self._unwritten.popleft()[1])
+            self._unwritten_bytes -= _size_in_bytes(self._unwritten.popleft()[1])
 
     @property
     def waiting_batches(self) -> int:
@@ -158,7 +158,7 @@ class AnalyzerEvents:
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
         """See `EventPipeline`."""
-        events = [event_of(event) for event in batch]
+        events = [to_event(event) for event in batch]
         self._on_events(events)
         for event in events:
             self._send(event)
@@ -187,7 +187,7 @@ class AnalyzerEvents:
 
     def after_written(self, callback: Callable[[], None]) -> None:
         """See `EventPipeline`."""
-        self._written.after(self.received + sum(map(_count, self._again + self._waiting)), callback)
+        self._written.after(self.received + sum(map(_event_count, self._again + self._waiting)), callback)
 
     def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
         """See `EventPipeline`."""
@@ -206,9 +206,9 @@ class AnalyzerEvents:
         else:
             sender.add(item)
         self._unwritten.append((sender.offered, item))
-        self._unwritten_bytes += _size(item)
+        self._unwritten_bytes += _size_in_bytes(item)
         while self._unwritten_bytes > MAX_UNWRITTEN_BYTES:
-            self._unwritten_bytes -= _size(self._unwritten.popleft()[1])
+            self._unwritten_bytes -= _size_in_bytes(self._unwritten.popleft()[1])
 
     def has_room(self) -> bool:
         """True while the analyzer takes more events."""
@@ -223,9 +223,9 @@ class AnalyzerEvents:
             await asyncio.sleep(0)
 
 
-def _count(item: Event | bytes) -> int:
+def _event_count(item: Event | bytes) -> int:
     return count_events(item) if isinstance(item, bytes) else 1
 
 
-def _size(item: Event | bytes) -> int:
+def _size_in_bytes(item: Event | bytes) -> int:
     return len(item) if isinstance(item, bytes) else len(item[1]) + len(item[2])

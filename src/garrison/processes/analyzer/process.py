@@ -26,7 +26,7 @@ from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.response_orders import RuleOrders
 from garrison.pipeline.ruleset_reloader import RulesetReloader
 from garrison.processes import messages
-from garrison.processes.child import HubChild, begin_logs, begin_process
+from garrison.processes.child import HubChild, init_child_logs, init_child_process
 from garrison.processes.control_link import ControlLink
 from garrison.processes.event_link import EventReceiver
 from garrison.processes.messages import (
@@ -56,7 +56,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         super().__init__()
         self._agents: dict[str, tuple[str | None, str | None]] = {}
         self.link = ControlLink(messages.ToAnalyzer, self._receive, self._answer, self._lost)
-        self.inlet = EventReceiver(self._take, self._room)
+        self.inlet = EventReceiver(self._analyze_batch, self._wait_for_output_room)
         self._ruleset_reloader: RulesetReloader
         self._outputs: AlertSink
         self._orders: RuleOrders
@@ -71,7 +71,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         """Runs from the hub's first message to its last one."""
         begin = await self._begin
         home = Home(Path(begin.home))
-        begin_logs(home)
+        init_child_logs(home)
         context = alert_context(begin.config, begin.host_name, self._address_of, self._labels_of)
         self._ruleset_reloader = ruleset_reloader = RulesetReloader(home, begin.config, begin.host_name)
         self._counts = EventCounts(home.root)
@@ -91,7 +91,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
             on_dump_request=lambda request: self.link.send(
                 messages.RequestResults(request.agent, request.policy, request.is_first)
             ),
-            on_written=self._note_written,
+            on_written=self._record_written,
         )
         pipeline.recent.load(home.recent_event_ids)
         ruleset_reloader.swap = pipeline.replace_analyzer
@@ -127,7 +127,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         self.link.close()
         await self.link.closed.wait()
 
-    def _note_written(self, events: int) -> None:
+    def _record_written(self, events: int) -> None:
         """Counts the events whose results are written, so that a killed process loses only the others."""
         self._written = events
         self._counts.note(WRITTEN, events)
@@ -168,13 +168,13 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
 
     # -- events
 
-    def _take(self, batch: bytes) -> bool:
+    def _analyze_batch(self, batch: bytes) -> bool:
         if self._pipeline is None:
             raise PeerError("events before the beginning")
         self._pipeline.offer_batch(batch)
         return self._pipeline.has_room()
 
-    async def _room(self) -> None:
+    async def _wait_for_output_room(self) -> None:
         await self._outputs.wait_for_room()
 
     def _send_alerts(self, batch: AlertBatch) -> None:
@@ -230,5 +230,5 @@ async def _serve() -> None:
 
 
 if __name__ == "__main__":
-    begin_process()
+    init_child_process()
     uvloop.run(_serve())

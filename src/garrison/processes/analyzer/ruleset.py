@@ -28,7 +28,7 @@ class AnalyzerRuleset(FollowedRuleset):
         link: Callable[[], ControlLink | None],
         figures: Callable[[], AnalyzerFigures],
     ) -> None:
-        super().__init__(without_key(config))
+        super().__init__(strip_secrets(config))
         self._link = link
         self._figures = figures
 
@@ -62,7 +62,7 @@ class AnalyzerRuleset(FollowedRuleset):
 
     async def reload(self, config: ManagerConfig) -> bool:
         """True when the analyzer uses the new ruleset. An analyzer that is away loads it when it starts."""
-        link, config = self._link(), without_key(config)
+        link, config = self._link(), strip_secrets(config)
         if link is None:
             self.config = config
             return False
@@ -82,6 +82,6 @@ class AnalyzerRuleset(FollowedRuleset):
         await stop.wait()
 
 
-def without_key(config: ManagerConfig) -> ManagerConfig:
+def strip_secrets(config: ManagerConfig) -> ManagerConfig:
     """The configuration without the cluster's key and the outputs with their secrets, which an analyzer does not need."""
     return replace(config, cluster=replace(config.cluster, key=""), outputs=())

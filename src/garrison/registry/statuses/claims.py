@@ -13,7 +13,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from garrison.core.errors import Refused
-from garrison.registry.statuses.model import AgentStatus, disconnected, is_same_session
+from garrison.registry.statuses.model import AgentStatus, is_same_session, status_after_disconnect
 
 MAX_EPOCH_STEP = 10_000
 """Connections of an agent that its node could not report."""
@@ -22,7 +22,7 @@ MAX_HONEST_EPOCH = 1 << 32
 """The highest epoch that connections can reach. A higher epoch was invented."""
 
 
-def checked_claim(before: AgentStatus | None, claim: AgentStatus, now: float) -> AgentStatus:
+def validate_claim(before: AgentStatus | None, claim: AgentStatus, now: float) -> AgentStatus:
     """The claim with corrected times; `Refused` when it cannot be true.
 
     `now` is seconds since 1970. The correction keeps a wrong clock of the other node out of all decisions.
@@ -49,7 +49,7 @@ def former_holder(before: AgentStatus | None, claim: AgentStatus) -> str:
     return before.node if before is not None and before.is_live and before.node != claim.node else ""
 
 
-def voided(status: AgentStatus, code: int, at: float) -> AgentStatus:
+def status_after_revocation(status: AgentStatus, code: int, at: float) -> AgentStatus:
     """The status after its node was revoked: disconnected, with an epoch that later reports can exceed."""
     epoch = status.epoch if status.epoch <= MAX_HONEST_EPOCH else 1
-    return replace(disconnected(status, code, at), epoch=epoch)
+    return replace(status_after_disconnect(status, code, at), epoch=epoch)

@@ -14,7 +14,7 @@ from garrison.coordination.link import Bucket, ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, WrongRevision
 from garrison.registry.statuses import model as statuses
-from garrison.registry.statuses.claims import MAX_HONEST_EPOCH, voided
+from garrison.registry.statuses.claims import MAX_HONEST_EPOCH, status_after_revocation
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.sync import MAX_TRIES
 from garrison.registry.statuses.table import StatusTable
@@ -65,7 +65,7 @@ class StatusMarks:
             bucket = await self._link.bucket("status")
             for first in range(0, len(overdue), MAX_MARKED_AT_ONCE):
                 some = overdue[first : first + MAX_MARKED_AT_ONCE]
-                marking = (self._mark(bucket, one, still, code) for one in some)
+                marking = (self._mark_one_disconnected(bucket, one, still, code) for one in some)
                 done = await asyncio.gather(*marking, return_exceptions=True)
                 marked += [status for status, is_done in zip(some, done, strict=True) if is_done is True]
                 for failure in done:
@@ -75,14 +75,16 @@ class StatusMarks:
             log.debug("overdue agents are marked later: %s", error)
         return marked
 
-    async def _mark(self, bucket: Bucket, silent: AgentStatus, still: Callable[[], bool], code: int) -> bool:
+    async def _mark_one_disconnected(
+        self, bucket: Bucket, silent: AgentStatus, still: Callable[[], bool], code: int
+    ) -> bool:
         table, identity = self._table, silent.id
         before, revision = table.get(identity), table.revisions.get(identity, 0)
         if before is None or not statuses.is_same_session(before, silent):
             return False
         if not (before.is_live or before.is_sent_away):
             return False
-        after = statuses.disconnected(before, code, self._clock.now().timestamp())
+        after = statuses.status_after_disconnect(before, code, self._clock.now().timestamp())
         if not revision or identity in table.unwritten or not still():
             return False
         try:
@@ -97,22 +99,25 @@ class StatusMarks:
 
     async def void(self, node: str) -> None:
         """Marks all agents of a revoked node as disconnected, until another node reports them."""
-        said = [
+        reported = [
             status
             for status in self._table.all()
             if status.node == node and (status.is_live or status.epoch > MAX_HONEST_EPOCH)
         ]
         bucket = await self._link.bucket("status")
-        for first in range(0, len(said), MAX_MARKED_AT_ONCE):
+        for first in range(0, len(reported), MAX_MARKED_AT_ONCE):
             await asyncio.gather(
-                *(self._void(bucket, each) for each in said[first : first + MAX_MARKED_AT_ONCE])
+                *(
+                    self._revoke_status(bucket, agent_status)
+                    for agent_status in reported[first : first + MAX_MARKED_AT_ONCE]
+                )
             )
 
-    async def _void(self, bucket: Bucket, status: AgentStatus) -> None:
+    async def _revoke_status(self, bucket: Bucket, status: AgentStatus) -> None:
         """Reads the status again after a conflict, because the node's last reports may overtake its revocation."""
         node, revision = status.node, self._table.revisions.get(status.id, 0)
         for _ in range(MAX_TRIES):
-            after = voided(status, statuses.RESET_BY_MANAGER, self._clock.now().timestamp())
+            after = status_after_revocation(status, statuses.RESET_BY_MANAGER, self._clock.now().timestamp())
             with suppress(WrongRevision):
                 await bucket.update(status.id, statuses.encode_status(after), revision)
                 return

@@ -97,7 +97,7 @@ _KEEPALIVE_FIELDS = tuple(
 )
 
 
-def started(
+def status_after_startup(
     before: AgentStatus | None, identity: str, node: str, session: str, version: str | None, at: float
 ) -> AgentStatus:
     """The status after a startup: pending, in a new session."""
@@ -117,7 +117,7 @@ def started(
     )
 
 
-def refused(before: AgentStatus | None, identity: str, code: int, at: float) -> AgentStatus:
+def status_after_refusal(before: AgentStatus | None, identity: str, code: int, at: float) -> AgentStatus:
     """The status after a startup that was refused: 1 for a version that is too high, 2 for none."""
     base = before or AgentStatus(id=identity)
     return base if base.is_live else replace(base, state="disconnected", disconnected_at=at, status_code=code)
@@ -127,7 +127,7 @@ def status_after_keepalive(
     before: AgentStatus, keepalive: Keepalive, *, synced: bool, at: float
 ) -> AgentStatus:
     """The status after a keepalive: active, with the agent's own data."""
-    said: dict[str, Any] = {name: getattr(keepalive, name) for name in _KEEPALIVE_FIELDS}
+    reported: dict[str, Any] = {name: getattr(keepalive, name) for name in _KEEPALIVE_FIELDS}
     return replace(
         before,
         state="active",
@@ -137,16 +137,16 @@ def status_after_keepalive(
         status_code=0,
         group_synced=synced,
         address=keepalive.agent_ip or before.address,
-        **said,
+        **reported,
     )
 
 
-def disconnected(before: AgentStatus, code: int, at: float) -> AgentStatus:
+def status_after_disconnect(before: AgentStatus, code: int, at: float) -> AgentStatus:
     """The status after the agent disconnected or was silent for too long. `code` is the reason."""
     return replace(before, state="disconnected", disconnected_at=at, status_code=code)
 
 
-def lost(before: AgentStatus, at: float) -> AgentStatus:
+def status_after_connection_loss(before: AgentStatus, at: float) -> AgentStatus:
     """The status after the connection ended without a shutdown message. The agent may come back soon."""
     return replace(before, lost_at=at)
 
@@ -170,12 +170,12 @@ def is_only_time(old: AgentStatus | None, new: AgentStatus) -> bool:
     return old is not None and replace(old, last_keepalive=new.last_keepalive) == new
 
 
-def by_state(statuses: Iterable[AgentStatus], known: int) -> dict[str, int]:
+def count_by_state(statuses: Iterable[AgentStatus], known: int) -> dict[str, int]:
     """The number of agents in each state. `known` is the number of all agents; those without a status never
     connected."""
-    found = dict.fromkeys(get_args(State), 0) | Counter(status.state for status in statuses)
-    found["never_connected"] = max(0, known - sum(found.values()) + found["never_connected"])
-    return found
+    counts = dict.fromkeys(get_args(State), 0) | Counter(status.state for status in statuses)
+    counts["never_connected"] = max(0, known - sum(counts.values()) + counts["never_connected"])
+    return counts
 
 
 def encode_status(status: AgentStatus, silent_s: float = 0.0) -> bytes:
@@ -220,10 +220,10 @@ def decode_report(text: bytes) -> tuple[AgentStatus, float]:
         raise PeerError("status without an id or state")
     if not 0 <= known.get("epoch", 0) < _MAX_EPOCH:
         raise PeerError("status with an epoch out of range")
-    return AgentStatus(**cast(Any, known)), _age(values.get("silent_s", 0.0))
+    return AgentStatus(**cast(Any, known)), _parse_duration(values.get("silent_s", 0.0))
 
 
-def _age(value: object) -> float:
+def _parse_duration(value: object) -> float:
     """A duration in seconds; 0 for an invalid value."""
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value < _MAX_AGE_S:
         return 0.0

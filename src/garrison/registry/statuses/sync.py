@@ -57,10 +57,12 @@ class StatusSync:
         """Runs until `stop`, then writes the last reports."""
         has_unwritten = self._table.has_unwritten
         task_set = TaskSet("status")
-        task_set.start(keep_running(self._clock, self._follow, stop, name="status"), name="follow")
-        task_set.start(keep_running(self._clock, self._follow_seen, stop, name="keepalives"), name="seen")
+        task_set.start(keep_running(self._clock, self._follow_table, stop, name="status"), name="follow")
         task_set.start(
-            keep_running(self._clock, self._publish_seen, stop, name="own keepalives"), name="publish"
+            keep_running(self._clock, self._follow_keepalives, stop, name="keepalives"), name="seen"
+        )
+        task_set.start(
+            keep_running(self._clock, self._publish_keepalives, stop, name="own keepalives"), name="publish"
         )
         try:
             while await has_unwritten.wait(stop):
@@ -111,16 +113,16 @@ class StatusSync:
             except (KeyTaken, WrongRevision):
                 entry = await bucket.get(identity)
             except Refused as refusal:
-                await self._take_back(bucket, status, refusal)
+                await self._revert_refused_status(bucket, status, refusal)
                 return False
             if table.unwritten.get(identity) is not status:
                 return False  # there is a newer report: it is written next
             table.revisions[identity] = entry.revision if entry is not None else 0
-            if entry is not None and self._gives_way(status, entry):
+            if entry is not None and self._adopt_if_superseded(status, entry):
                 return True
         return False
 
-    async def _take_back(self, bucket: Bucket, status: AgentStatus, refusal: Refused) -> None:
+    async def _revert_refused_status(self, bucket: Bucket, status: AgentStatus, refusal: Refused) -> None:
         """Returns to the engine's status after the cluster refused this node's report."""
         log.warning("The status of agent '%s' was refused: %s", status.id, printable(refusal.message))
         entry = await bucket.get(status.id)
@@ -137,7 +139,7 @@ class StatusSync:
             self._table.revisions[status.id] = entry.revision
             self._table.accept(*there)
 
-    def _gives_way(self, status: AgentStatus, entry: BucketEntry) -> bool:
+    def _adopt_if_superseded(self, status: AgentStatus, entry: BucketEntry) -> bool:
         """True when the engine's status counts more than `status`. The table has it then."""
         try:
             there, silent_s = statuses.decode_report(entry.value)
@@ -152,7 +154,7 @@ class StatusSync:
 
     # -- following the other nodes ------------------------------------------------------------------------------
 
-    async def _follow(self, stop: Stop) -> None:
+    async def _follow_table(self, stop: Stop) -> None:
         await follow(self._clock, self._watch_table, stop, name="statuses")
 
     async def _watch_table(self, stop: Stop) -> None:
@@ -161,13 +163,13 @@ class StatusSync:
             if isinstance(change, CaughtUp):
                 self._sweep_former_process()
             elif isinstance(change, BucketEntry):
-                self._take(change)
+                self._apply_entry(change)
             elif change.key not in self._table.unwritten:
                 self._table.forget(change.key)
             else:
                 self._table.revisions.pop(change.key, None)
 
-    def _take(self, entry: BucketEntry) -> None:
+    def _apply_entry(self, entry: BucketEntry) -> None:
         table = self._table
         try:
             status, silent_s = statuses.decode_report(entry.value)
@@ -201,7 +203,7 @@ class StatusSync:
 
     # -- times of keepalives ------------------------------------------------------------------------------------
 
-    async def _publish_seen(self, stop: Stop) -> None:
+    async def _publish_keepalives(self, stop: Stop) -> None:
         table = self._table
         while await pause(self._clock, SEEN_EVERY_S, stop):
             self._report_lost()
@@ -209,7 +211,9 @@ class StatusSync:
             try:
                 while unpublished:
                     some = list(islice(unpublished, MAX_SEEN_IN_BATCH))
-                    await self._link.publish(SEEN_SUBJECT, statuses.encode_heard(self._heard(some)))
+                    await self._link.publish(
+                        SEEN_SUBJECT, statuses.encode_heard(self._collect_keepalive_times(some))
+                    )
                     unpublished.difference_update(some)
             except CoordinationError as error:
                 log.debug("keepalive times not published: %s", error)
@@ -226,9 +230,9 @@ class StatusSync:
             if before is None or not before.is_live or before.lost_at:
                 continue
             if (before.node, before.session) == (table.node_name, session):
-                table.change(before, statuses.lost(before, moment.at))
+                table.change(before, statuses.status_after_connection_loss(before, moment.at))
 
-    def _heard(self, ids: Iterable[str]) -> HeardAgents:
+    def _collect_keepalive_times(self, ids: Iterable[str]) -> HeardAgents:
         """The times of the last keepalives, without agents that are not live any more."""
         now, by_moment = self._clock.monotonic(), dict[Moment, list[str]]()
         for identity in ids:
@@ -240,15 +244,15 @@ class StatusSync:
         ]
         return HeardAgents(node=self._table.node_name, groups=groups)
 
-    async def _follow_seen(self, stop: Stop) -> None:
+    async def _follow_keepalives(self, stop: Stop) -> None:
         while not stop.is_set():
             try:
                 async for _, data in self._link.subscribe(SEEN_SUBJECT, stop):
-                    self._take_seen(data)
+                    self._apply_keepalives(data)
             except CoordinationError:
                 await pause(self._clock, 1.0, stop)
 
-    def _take_seen(self, data: bytes) -> None:
+    def _apply_keepalives(self, data: bytes) -> None:
         try:
             heard = statuses.decode_heard(data)
         except PeerError as error:

@@ -69,7 +69,7 @@ class StatusTable:
         """All statuses, unsorted; times as in `by_id`."""
         return list(self._statuses.values())
 
-    def live_on(self, node: str) -> int:
+    def count_active_on(self, node: str) -> int:
         """The number of agents that are active on that node."""
         return sum(status.state == "active" and status.node == node for status in self._statuses.values())
 
@@ -107,7 +107,9 @@ class StatusTable:
         """An agent of this node sent its startup message."""
         self._begin(identity, session)
         before = self._statuses.get(identity)
-        self._report(statuses.started(before, identity, self.node_name, session, version, self._now().at))
+        self._report(
+            statuses.status_after_startup(before, identity, self.node_name, session, version, self._now().at)
+        )
 
     def _begin(self, identity: str, session: str) -> None:
         former = self._newest.get(identity)
@@ -119,7 +121,7 @@ class StatusTable:
         """This node refused an agent because of its version."""
         before = self._statuses.get(identity)
         if before is None or not before.is_live:
-            self._report(statuses.refused(before, identity, code, self._now().at))
+            self._report(statuses.status_after_refusal(before, identity, code, self._now().at))
 
     def record_keepalive(self, identity: str, session: str, keepalive: Keepalive, *, synced: bool) -> None:
         """An agent of this node sent a keepalive."""
@@ -129,7 +131,7 @@ class StatusTable:
             if self._former.get(identity) == session:
                 return  # read late: the agent already has another connection
             self._begin(identity, session)
-            before = statuses.started(before, identity, self.node_name, session, None, at)
+            before = statuses.status_after_startup(before, identity, self.node_name, session, None, at)
         self._report(statuses.status_after_keepalive(before, keepalive, synced=synced, at=at))
 
     def record_seen(self, seen: Iterable[tuple[str, str]]) -> list[str]:
@@ -151,13 +153,13 @@ class StatusTable:
         """An agent of this node sent its shutdown message."""
         before = self.get(identity)
         if before is not None and before.session == session:
-            self._report(statuses.disconnected(before, statuses.SHUTDOWN_RECEIVED, self._now().at))
+            self._report(statuses.status_after_disconnect(before, statuses.SHUTDOWN_RECEIVED, self._now().at))
 
     def record_sent_away(self, identity: str, session: str) -> None:
         """An agent left this node because it was asked to. It is disconnected until another node reports it."""
         before = self.get(identity)
         if before is not None and before.is_live and before.session == session:
-            self._report(statuses.disconnected(before, statuses.RESET_BY_MANAGER, self._now().at))
+            self._report(statuses.status_after_disconnect(before, statuses.RESET_BY_MANAGER, self._now().at))
 
     def record_lost(self, identity: str, session: str) -> None:
         """The connection of an agent ended. The other nodes hear of it unless the agent soon comes back."""
@@ -218,9 +220,9 @@ class StatusTable:
         """Sets the status and queues it for the engine."""
         self.unwritten[status.id] = status
         self.has_unwritten.set()
-        self._set(before, status)
+        self._set_and_notify(before, status)
 
-    def _set(self, before: AgentStatus | None, status: AgentStatus) -> None:
+    def _set_and_notify(self, before: AgentStatus | None, status: AgentStatus) -> None:
         self._statuses[status.id] = status
         if status.state == "active" and status.node == self.node_name:
             self._active[status.id] = status.session
@@ -260,4 +262,4 @@ class StatusTable:
         else:
             self.silence.begin(status.id, moment)
         if before != status:
-            self._set(before, status)
+            self._set_and_notify(before, status)

@@ -23,7 +23,7 @@ from garrison.vulnerabilities.feeds.file_store import (
     FeedWriter,
     IndexEntry,
     Span,
-    shard_of,
+    cve_shard_name,
 )
 from garrison.vulnerabilities.feeds.model import (
     SOURCES,
@@ -37,8 +37,8 @@ from garrison.vulnerabilities.feeds.model import (
     SourceRecord,
     SourceSummary,
     UnusedEntry,
-    family_of,
-    format_of,
+    release_family,
+    release_package_format,
 )
 from garrison.vulnerabilities.feeds.sources import read_file
 from garrison.wire.package_versions import UnorderedVersion, version_key
@@ -79,7 +79,9 @@ def build_feed(
         try:
             facts = _FactSorter(database, warn)
             sources = [facts.read_source(name, folder / name) for name in sorted(names)]
-            summary = FeedSummary(at, tuple(each for each in sources if each.records))
+            summary = FeedSummary(
+                at, tuple(source_summary for source_summary in sources if source_summary.records)
+            )
             if not summary.sources:
                 raise FeedError(f"{folder} has no records. It needs folders named {', '.join(names)}.")
             with Path(scratch, "feed").open("wb") as file:
@@ -110,13 +112,13 @@ class _FactSorter:
 
     def read_source(self, name: str, folder: Path) -> SourceSummary:
         days: Counter[date | None] = Counter()
-        for path in sorted(each for each in folder.rglob("*") if each.is_file()):
+        for path in sorted(entry_path for entry_path in folder.rglob("*") if entry_path.is_file()):
             before, written = days.total(), datetime.fromtimestamp(path.stat().st_mtime, UTC).date()
             undated = written if name in ("debian", "alpine") else date.min  # the trackers have no dates
             for place, records in read_file(name, path):
                 try:
                     for record in records:
-                        if (is_sound := self._add(name, place, record)) is not None:
+                        if (is_sound := self._add_record(name, place, record)) is not None:
                             days[(record.changed or undated) if is_sound else None] += 1
                 except _MALFORMED as error:
                     raise FeedError(f"{place} does not have the form of its source: {error!r}") from error
@@ -124,7 +126,7 @@ class _FactSorter:
                 self._warn(f"{path} is not used: it has no record in a format that feeds are built from")
         for reason, examples in sorted(self._unused.items()):
             self._warn(
-                f"{name}: {examples.total()} entries are not used, because {reason}: {_some(examples)}"
+                f"{name}: {examples.total()} entries are not used, because {reason}: {_format_common_examples(examples)}"
             )
         self._unused.clear()
         skipped = days.pop(None, 0)
@@ -134,7 +136,7 @@ class _FactSorter:
             )
         return SourceSummary(name, max(filter(None, days), default=date.min), days.total(), skipped)
 
-    def _add(self, source: str, place: str, record: SourceRecord) -> bool | None:
+    def _add_record(self, source: str, place: str, record: SourceRecord) -> bool | None:
         """Return False for a malformed record, and None for one that has only unused entries."""
         statements, details, kinds = [], [], set()
         try:
@@ -146,7 +148,7 @@ class _FactSorter:
                     _decode_statement(body := _encode(fact.statement))
                     statements.append((fact.release, str(fact.package), body))
                 elif isinstance(fact, PackageOrigin):
-                    self._origins[family_of(fact.release), str(fact.binary)][fact.source] += 1
+                    self._origins[release_family(fact.release), str(fact.binary)][fact.source] += 1
                 else:
                     _decode_details(body := _encode(fact))
                     details.append((fact.cve, SOURCES.index(source), str(record.changed or ""), body))
@@ -167,7 +169,7 @@ class _FactSorter:
             for package, of_package in groupby(of_release, itemgetter(1)):
                 try:
                     index[package] = self._write_package(
-                        writer, format_of(release), map(itemgetter(2), of_package)
+                        writer, release_package_format(release), map(itemgetter(2), of_package)
                     )
                 except FeedError as error:
                     self._warn(f"{package} of {release} cannot be judged: {error}")
@@ -176,7 +178,7 @@ class _FactSorter:
         if self._inexact:
             self._warn(
                 f"ubuntu: {self._inexact.total()} fixes give no verdict about older versions, because only VEX has them."
-                f" Add the OSV records of: {_some(self._inexact)}"
+                f" Add the OSV records of: {_format_common_examples(self._inexact)}"
             )
         families: dict[str, dict[str, str]] = defaultdict(dict)
         for (family, binary), sources in sorted(self._origins.items()):
@@ -190,14 +192,14 @@ class _FactSorter:
         if len(bodies) > MAX_STATEMENTS:
             raise FeedError(f"the sources have more than {MAX_STATEMENTS} statements about it")
         statements = sorted(
-            (_keyed(package_format, _decode_statement(body)) for body in set(bodies)), key=astuple
+            (_add_version_key(package_format, _decode_statement(body)) for body in set(bodies)), key=astuple
         )
-        self._cves.update(each.cve for each in statements)
-        bounded = {each.cve for each in statements if each.is_upper_bound}
+        self._cves.update(statement.cve for statement in statements)
+        bounded = {statement.cve for statement in statements if statement.is_upper_bound}
         if bounded:
-            exact = (each.cve for each in statements if not each.record.startswith(VEX_RECORD))
+            exact = (statement.cve for statement in statements if not statement.record.startswith(VEX_RECORD))
             self._inexact.update(bounded.difference(exact))
-        safe_from = max(ALWAYS if each.state == "open" else each.key for each in statements)
+        safe_from = max(ALWAYS if statement.state == "open" else statement.key for statement in statements)
         return IndexEntry(writer.add(statements), safe_from)
 
     def _write_details(self, writer: FeedWriter) -> dict[str, Span]:
@@ -207,13 +209,14 @@ class _FactSorter:
             if cve in self._cves:
                 members = zip(*(astuple(_decode_details(body)) for _, body in of_cve), strict=True)
                 known = [
-                    next((each for each in values if each not in (None, "")), values[0]) for values in members
+                    next((candidate for candidate in values if candidate not in (None, "")), values[0])
+                    for values in members
                 ]
-                shards[shard_of(cve)][cve] = CveDetails(*known)
+                shards[cve_shard_name(cve)][cve] = CveDetails(*known)
         return {name: writer.add(shard) for name, shard in shards.items()}
 
 
-def _some(examples: Counter[str]) -> str:
+def _format_common_examples(examples: Counter[str]) -> str:
     """Return the most common examples."""
     names = [name for name, _ in examples.most_common(MAX_EXAMPLES)]
     return ", ".join(names) + (
@@ -224,7 +227,7 @@ def _some(examples: Counter[str]) -> str:
 _version_key = lru_cache(maxsize=4096)(version_key)
 
 
-def _keyed(package_format: str, statement: AdvisoryStatement) -> AdvisoryStatement:
+def _add_version_key(package_format: str, statement: AdvisoryStatement) -> AdvisoryStatement:
     if statement.state != "fixed":
         return statement
     try:

@@ -24,10 +24,10 @@ from garrison.vulnerabilities.feeds.model import (
     PackageStatement,
     SourceRecord,
     UnusedEntry,
-    day_of,
+    format_title,
     is_module_build,
-    severity_of,
-    title_of,
+    parse_day,
+    parse_severity,
 )
 
 _STATES: dict[str, AdvisoryState] = {
@@ -66,11 +66,13 @@ _Components = dict[str, tuple[_CsafPlatform, _CsafPackage]]
 
 def read_csaf(document: Document) -> Iterator[SourceRecord]:
     """Yield an advisory or a VEX document as one record."""
-    yield SourceRecord(day_of(document["document"]["tracking"]["current_release_date"]), _facts(document))
+    yield SourceRecord(
+        parse_day(document["document"]["tracking"]["current_release_date"]), _extract_facts(document)
+    )
 
 
-def _facts(document: Document) -> Iterator[Fact]:
-    components = _components(document.get("product_tree", {}))
+def _extract_facts(document: Document) -> Iterator[Fact]:
+    components = _parse_components(document.get("product_tree", {}))
     builds = {(platform.release, package) for platform, package in components.values() if package.version}
     sources = defaultdict(set)
     for release, package in builds:
@@ -79,66 +81,78 @@ def _facts(document: Document) -> Iterator[Fact]:
     for release, package in builds:
         if len(names := sources[release, package.version]) == 1 and not package.name.startswith(SOURCE_RPM):
             yield PackageOrigin(release, package.name, *names)
-    for name, helper in _helpers(document.get("product_tree", {})):
-        if "cpe" in helper and _platform(name, helper["cpe"]) is None:
+    for name, helper in _iter_identification_helpers(document.get("product_tree", {})):
+        if "cpe" in helper and _parse_platform(name, helper["cpe"]) is None:
             yield UnusedEntry("they are about products other than the known releases", helper["cpe"])
     for entry in document.get("vulnerabilities", ()):
         if "cve" in entry:
-            yield _details(entry)
-            yield from _deciding(_statements(document["document"], entry, components))
+            yield _parse_cve_details(entry)
+            yield from _select_deciding_statements(
+                _extract_statements(document["document"], entry, components)
+            )
         else:
             yield UnusedEntry("they name no CVE", document["document"]["tracking"]["id"])
 
 
-def _details(entry: Document) -> CveDetails:
+def _parse_cve_details(entry: Document) -> CveDetails:
     scores = [
-        each[kind] for kind in ("cvss_v3", "cvss_v2") for each in entry.get("scores", ()) if kind in each
+        score_entry[kind]
+        for kind in ("cvss_v3", "cvss_v2")
+        for score_entry in entry.get("scores", ())
+        if kind in score_entry
     ]
     score, vector = (scores[0]["baseScore"], scores[0]["vectorString"]) if scores else (None, "")
-    title = title_of(entry.get("title", "").removeprefix(entry["cve"]))
-    return CveDetails(entry["cve"], title, day_of(entry.get("release_date")), score, vector)
+    title = format_title(entry.get("title", "").removeprefix(entry["cve"]))
+    return CveDetails(entry["cve"], title, parse_day(entry.get("release_date")), score, vector)
 
 
-def _helpers(branch: Document) -> Iterator[tuple[str, Document]]:
+def _iter_identification_helpers(branch: Document) -> Iterator[tuple[str, Document]]:
     if product := branch.get("product"):
         yield product["product_id"], product.get("product_identification_helper", {})
     for child in branch.get("branches", ()):
-        yield from _helpers(child)
+        yield from _iter_identification_helpers(child)
 
 
-def _components(tree: Document) -> _Components:
-    helpers = dict(_helpers(tree))
-    platforms = {name: _platform(name, helper["cpe"]) for name, helper in helpers.items() if "cpe" in helper}
-    links = {each["full_product_name"]["product_id"]: each for each in tree.get("relationships", ())}
+def _parse_components(tree: Document) -> _Components:
+    helpers = dict(_iter_identification_helpers(tree))
+    platforms = {
+        name: _parse_platform(name, helper["cpe"]) for name, helper in helpers.items() if "cpe" in helper
+    }
+    links = {
+        relationship["full_product_name"]["product_id"]: relationship
+        for relationship in tree.get("relationships", ())
+    }
     components = {}
     for name, link in links.items():
         whole, part, stream = link["relates_to_product_reference"], link["product_reference"], ""
         if module := links.get(whole):  # older documents put a module between package and platform
             whole = module["relates_to_product_reference"]
             stream = ":".join(module["product_reference"].split(":")[:2])
-        if (platform := platforms.get(whole)) and (package := _package(part, helpers.get(part, {}), stream)):
+        if (platform := platforms.get(whole)) and (
+            package := _parse_package(part, helpers.get(part, {}), stream)
+        ):
             components[name] = platform, package
     return components
 
 
-def _platform(name: str, cpe: str) -> _CsafPlatform | None:
-    if found := _RHEL.match(cpe):
+def _parse_platform(name: str, cpe: str) -> _CsafPlatform | None:
+    if match := _RHEL.match(cpe):
         minor = re.search(r"-\d+\.(\d+)", name)
-        return _CsafPlatform(f"redhat:{found[1]}", "", int(minor[1]) if minor else _ALL_MINORS)
-    if found := _RHEL_MINOR.match(cpe):
-        return _CsafPlatform(f"redhat:{found[2]}", found[1])
-    if found := _SLES.match(cpe):
-        return _CsafPlatform(f"sles:{found[1]}.{found[2] or 0}")
-    if found := _LEAP.match(cpe):
-        return _CsafPlatform(f"opensuse-leap:{found[1]}")
+        return _CsafPlatform(f"redhat:{match[1]}", "", int(minor[1]) if minor else _ALL_MINORS)
+    if match := _RHEL_MINOR.match(cpe):
+        return _CsafPlatform(f"redhat:{match[2]}", match[1])
+    if match := _SLES.match(cpe):
+        return _CsafPlatform(f"sles:{match[1]}.{match[2] or 0}")
+    if match := _LEAP.match(cpe):
+        return _CsafPlatform(f"opensuse-leap:{match[1]}")
     return _CsafPlatform("opensuse-tumbleweed:") if cpe.startswith("cpe:/o:opensuse:tumbleweed") else None
 
 
-def _package(product: str, helper: Document, stream: str) -> _CsafPackage | None:
+def _parse_package(product: str, helper: Document, stream: str) -> _CsafPackage | None:
     if "purl" not in helper:
         stream, _, product = product.rpartition("/")
-        found = _RPM_NAME.fullmatch(product)
-        return _CsafPackage(found[1], found[2], stream) if found else _CsafPackage(product, "", stream)
+        match = _RPM_NAME.fullmatch(product)
+        return _CsafPackage(match[1], match[2], stream) if match else _CsafPackage(product, "", stream)
     if not helper["purl"].startswith("pkg:rpm/"):
         return None
     purl = PackageURL.from_string(helper["purl"]).to_dict()
@@ -157,21 +171,26 @@ def _package(product: str, helper: Document, stream: str) -> _CsafPackage | None
     return _CsafPackage(SOURCE_RPM + name if is_source else name, version, stream)
 
 
-def _by_product(items: list[Document], *categories: str) -> dict[str, Document]:
+def _index_by_product(items: list[Document], *categories: str) -> dict[str, Document]:
     return {
-        name: each for each in items if each["category"] in categories for name in each.get("product_ids", ())
+        name: entry
+        for entry in items
+        if entry["category"] in categories
+        for name in entry.get("product_ids", ())
     }
 
 
-def _statements(
+def _extract_statements(
     head: Document, entry: Document, components: _Components
 ) -> Iterator[tuple[int, PackageStatement]]:
-    remedies = _by_product(entry.get("remediations", []), "vendor_fix", "no_fix_planned", "none_available")
-    impacts = _by_product(entry.get("threats", []), "impact")
+    remedies = _index_by_product(
+        entry.get("remediations", []), "vendor_fix", "no_fix_planned", "none_available"
+    )
+    impacts = _index_by_product(entry.get("threats", []), "impact")
     general = [
-        each
-        for each in entry.get("threats", ())
-        if each["category"] == "impact" and "product_ids" not in each
+        threat
+        for threat in entry.get("threats", ())
+        if threat["category"] == "impact" and "product_ids" not in threat
     ]
     impact = general[0] if general else {"details": head.get("aggregate_severity", {}).get("text", "")}
     own_id = head["tracking"]["id"]
@@ -184,7 +203,7 @@ def _statements(
                 state,
                 record=remedy.get("url", "").partition("/errata/")[2] or own_id,
                 fixed=package.version if state == "fixed" else "",
-                severity=severity_of(impacts.get(name, impact)["details"]),
+                severity=parse_severity(impacts.get(name, impact)["details"]),
                 note=notes.get(state, "").removeprefix("affected"),
                 branch=platform.branch,
                 stream=package.stream,
@@ -193,7 +212,7 @@ def _statements(
             yield platform.minor, PackageStatement(platform.release, package.name, statement)
 
 
-def _deciding(statements: Iterator[tuple[int, PackageStatement]]) -> Iterator[Fact]:
+def _select_deciding_statements(statements: Iterator[tuple[int, PackageStatement]]) -> Iterator[Fact]:
     """Yield all fixes of each package. Without a fix, yield its state in the newest minor release."""
     packages = defaultdict(set)
     for minor, fact in statements:

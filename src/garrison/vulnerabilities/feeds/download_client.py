@@ -41,8 +41,8 @@ _FILES = {
 def download_source(client: httpx2.Client, source: str, folder: Path) -> None:
     """Renew the files of a source that changed. Raises FeedError; a file is then either old or whole."""
     try:
-        for name, url in _files(client, source):
-            _download(client, url, folder / name)
+        for name, url in _list_source_files(client, source):
+            _download_file(client, url, folder / name)
     except (httpx2.HTTPError, httpx2.InvalidURL) as error:
         reason = str(error).partition("\n")[0] or type(error).__name__
         raise FeedError(
@@ -50,7 +50,7 @@ def download_source(client: httpx2.Client, source: str, folder: Path) -> None:
         ) from error
 
 
-def _files(client: httpx2.Client, source: str) -> Iterator[tuple[str, str]]:
+def _list_source_files(client: httpx2.Client, source: str) -> Iterator[tuple[str, str]]:
     yield from ((name, url) for name, url in _FILES.items() if name.startswith(source + "/"))
     if source == "redhat":
         latest = client.get(f"{_REDHAT}/archive_latest.txt").raise_for_status().text.strip()
@@ -63,7 +63,7 @@ def _files(client: httpx2.Client, source: str) -> Iterator[tuple[str, str]]:
                 yield f"alpine/{name}.tar.gz", f"{_ALPINE}/{name}/x86_64/APKINDEX.tar.gz"
 
 
-def _download(client: httpx2.Client, url: str, path: Path) -> None:
+def _download_file(client: httpx2.Client, url: str, path: Path) -> None:
     headers = {"If-Modified-Since": formatdate(path.stat().st_mtime, usegmt=True)} if path.exists() else {}
     with client.stream("GET", url, headers=headers, follow_redirects=True, timeout=SILENCE_S) as response:
         if response.status_code == 304:

@@ -28,7 +28,7 @@ from garrison.vulnerabilities.feeds.model import (
     FeedError,
     FeedSummary,
     check_signer,
-    family_of,
+    release_family,
 )
 
 FEED_FORMAT = 1
@@ -60,7 +60,7 @@ class IndexEntry(Struct, frozen=True, array_like=True, gc=False):
 
 
 class FeedContents(Struct, frozen=True):
-    """The blocks of a feed: indexes by release, origins by family, and details by `shard_of`."""
+    """The blocks of a feed: indexes by release, origins by family, and details by `cve_shard_name`."""
 
     summary: FeedSummary
     indexes: dict[str, Span]
@@ -68,7 +68,7 @@ class FeedContents(Struct, frozen=True):
     details: dict[str, Span]
 
 
-def shard_of(cve: str) -> str:
+def cve_shard_name(cve: str) -> str:
     """Return the name of the block with a CVE's details. It holds at most 100 neighbors."""
     return cve[:-2]
 
@@ -117,12 +117,12 @@ class FeedFile:
         weakref.finalize(self, os.close, self._descriptor)
         self._cached: dict[tuple[Span, int], Any] = {}
         self._cached_bytes = 0
-        self.key, self.digest, span = self._verified()
+        self.key, self.digest, span = self._verify_signature()
         check_signer(self.key, signer)
-        self._contents = self._block(span, FeedContents)
+        self._contents = self._read_block(span, FeedContents)
         self.summary = self._contents.summary
 
-    def _verified(self) -> tuple[str, str, Span]:
+    def _verify_signature(self) -> tuple[str, str, Span]:
         size, head = os.fstat(self._descriptor).st_size, os.pread(self._descriptor, len(_MAGIC), 0)
         if not head.startswith(_NAME) or size < len(_MAGIC) + _TAIL.size:
             raise FeedError(f"{self._name} is not a feed file. Make one with: garrison feeds build")
@@ -143,7 +143,7 @@ class FeedFile:
             ) from error
         return key.hex(), digest.hexdigest(), (offset, length)
 
-    def _block(self, span: Span, kind: Callable[..., T]) -> T:
+    def _read_block(self, span: Span, kind: Callable[..., T]) -> T:
         value: T | None = self._cached.get((span, id(kind)))
         if value is None:
             try:
@@ -165,9 +165,9 @@ class FeedFile:
             for entry in set(self.index(release).values()):
                 self.statements(entry)
         for span in self._contents.origins.values():
-            self._block(span, _ORIGINS)
+            self._read_block(span, _ORIGINS)
         for span in self._contents.details.values():
-            self._block(span, _DETAILS)
+            self._read_block(span, _DETAILS)
 
     def covers(self, release: str) -> bool:
         """Return whether any record speaks of the release."""
@@ -176,21 +176,21 @@ class FeedFile:
     def index(self, release: str) -> dict[str, IndexEntry]:
         """Return the packages of a release by name."""
         span = self._contents.indexes.get(release)
-        return self._block(span, _INDEX) if span else {}
+        return self._read_block(span, _INDEX) if span else {}
 
     def statements(self, entry: IndexEntry) -> list[AdvisoryStatement]:
         """Return all statements about a package, sorted by CVE."""
-        return self._block(entry.span, _STATEMENTS) if entry.span else []
+        return self._read_block(entry.span, _STATEMENTS) if entry.span else []
 
     def origin(self, release: str, binary: str) -> str:
         """Return the source package of a binary package, or the package's own name."""
-        span = self._contents.origins.get(family_of(release))
-        return self._block(span, _ORIGINS).get(binary, binary) if span else binary
+        span = self._contents.origins.get(release_family(release))
+        return self._read_block(span, _ORIGINS).get(binary, binary) if span else binary
 
     def details(self, cve: str) -> CveDetails:
         """Return title and scores of a CVE; they are empty if no source has them."""
-        span = self._contents.details.get(shard_of(cve))
-        return (self._block(span, _DETAILS).get(cve) if span else None) or CveDetails(cve)
+        span = self._contents.details.get(cve_shard_name(cve))
+        return (self._read_block(span, _DETAILS).get(cve) if span else None) or CveDetails(cve)
 
 
 _INDEX = dict[str, IndexEntry]

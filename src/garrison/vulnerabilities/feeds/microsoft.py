@@ -17,8 +17,8 @@ from garrison.vulnerabilities.feeds.model import (
     PackageStatement,
     SourceRecord,
     UnusedEntry,
-    day_of,
-    title_of,
+    format_title,
+    parse_day,
 )
 
 WINDOWS = "windows"
@@ -48,23 +48,29 @@ def read_cve_record(document: Document) -> Iterator[SourceRecord]:
     """Yield the record if Microsoft published it."""
     head = document["cveMetadata"]
     if head["state"] == "PUBLISHED" and head.get("assignerShortName") == "microsoft":
-        yield SourceRecord(day_of(head.get("dateUpdated")), _facts(head, document["containers"]["cna"]))
+        yield SourceRecord(
+            parse_day(head.get("dateUpdated")), _extract_facts(head, document["containers"]["cna"])
+        )
 
 
-def _facts(head: Document, body: Document) -> Iterator[Fact]:
-    scores = [each["cvssV3_1"] for each in body.get("metrics", ()) if "cvssV3_1" in each]
+def _extract_facts(head: Document, body: Document) -> Iterator[Fact]:
+    scores = [metric["cvssV3_1"] for metric in body.get("metrics", ()) if "cvssV3_1" in metric]
     score, vector = (scores[0]["baseScore"], scores[0]["vectorString"]) if scores else (None, "")
     yield CveDetails(
-        head["cveId"], title_of(body.get("title", "")), day_of(head.get("datePublished")), score, vector
+        head["cveId"],
+        format_title(body.get("title", "")),
+        parse_day(head.get("datePublished")),
+        score,
+        vector,
     )
     for affected in body["affected"]:
         if product := _PRODUCT.fullmatch(affected.get("product", "").lower()):
             for version in affected.get("versions", ()):
                 if version["status"] == "affected":
-                    yield from _fix(head["cveId"], product[1], version.get("lessThan", ""))
+                    yield from _extract_fix_facts(head["cveId"], product[1], version.get("lessThan", ""))
 
 
-def _fix(cve: str, product: str, less_than: str) -> Iterator[Fact]:
+def _extract_fix_facts(cve: str, product: str, less_than: str) -> Iterator[Fact]:
     named = WINDOWS_VERSION.fullmatch(less_than)
     if build := _BUILDS.get(product, named[2] if named else ""):
         statement = AdvisoryStatement(cve, "unknown", cve, note="it names no build of this release")

@@ -151,31 +151,31 @@ def check_signer(signer: str, trusted: str) -> None:
         )
 
 
-def severity_of(word: str) -> Severity:
+def parse_severity(word: str) -> Severity:
     """Return the severity for a distribution's own word, or an empty text."""
     return _SEVERITIES.get(word.lower().rstrip("*"), "")
 
 
-def day_of(text: str | None) -> date | None:
+def parse_day(text: str | None) -> date | None:
     """Return the day of an ISO time. Raises ValueError."""
     return date.fromisoformat(text[:10]) if text else None
 
 
-def title_of(text: str) -> str:
+def format_title(text: str) -> str:
     """Return a description as one line of at most 300 characters."""
     line = " ".join(text[:1000].split())
     return line if len(line) <= 300 else line[:297] + "..."
 
 
 @lru_cache(maxsize=256)
-def format_of(release: str) -> str:
+def release_package_format(release: str) -> str:
     """Return the package format of a release, as the inventory names it."""
     formats = {"debian": "deb", "ubuntu": "deb", "alpine": "apk", "windows": "win"}
     return formats.get(release.partition(":")[0], "rpm")
 
 
 @lru_cache(maxsize=256)
-def family_of(release: str) -> str:
+def release_family(release: str) -> str:
     """Return one name for the releases that are built from the same source packages."""
     return re.sub(r"^(almalinux|rocky):", "redhat:", release)
 

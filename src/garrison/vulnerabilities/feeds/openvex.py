@@ -18,7 +18,7 @@ from garrison.vulnerabilities.feeds.model import (
     PackageStatement,
     SourceRecord,
     UnusedEntry,
-    day_of,
+    parse_day,
 )
 
 _STATES: dict[str, AdvisoryState] = {
@@ -32,11 +32,11 @@ _STATES: dict[str, AdvisoryState] = {
 def read_openvex(document: Document) -> Iterator[SourceRecord]:
     """Yield the document as one record. Canonical puts the head into `metadata`, unlike the specification."""
     head = document.get("metadata", document)
-    facts = (fact for statement in document["statements"] for fact in _facts(statement))
-    yield SourceRecord(day_of(head.get("last_updated") or head.get("timestamp")), facts)
+    facts = (fact for statement in document["statements"] for fact in _extract_facts(statement))
+    yield SourceRecord(parse_day(head.get("last_updated") or head.get("timestamp")), facts)
 
 
-def _facts(statement: Document) -> Iterator[Fact]:
+def _extract_facts(statement: Document) -> Iterator[Fact]:
     cve, state = statement["vulnerability"]["name"], _STATES[statement["status"]]
     note = (
         "under investigation" if state == "unknown" else statement.get("justification", "").replace("_", " ")
@@ -53,11 +53,11 @@ def _facts(statement: Document) -> Iterator[Fact]:
         fixed = (package["version"] or "") if state == "fixed" else ""
         # The OSV record has the exact fixes, the same open states, and the priority too.
         is_fallback = state in ("fixed", "open")
-        said = AdvisoryStatement(
+        advisory_statement = AdvisoryStatement(
             cve, state, VEX_RECORD + cve, fixed, "", note, branch, is_fallback=is_fallback
         )
         numbers = [CODENAMES["ubuntu"][word] for word in pocket.split("/") if word in CODENAMES["ubuntu"]]
         if numbers:
-            yield PackageStatement(f"ubuntu:{numbers[0]}", package["name"], said)
+            yield PackageStatement(f"ubuntu:{numbers[0]}", package["name"], advisory_statement)
         else:
             yield UnusedEntry(UNKNOWN_RELEASE, pocket)

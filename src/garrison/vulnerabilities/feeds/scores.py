@@ -9,22 +9,22 @@ from functools import lru_cache
 from cvss import CVSS2, CVSS3, CVSS4, CVSSError
 
 from garrison.core.rpc import Document
-from garrison.vulnerabilities.feeds.model import CveDetails, Fact, SourceRecord, day_of, title_of
+from garrison.vulnerabilities.feeds.model import CveDetails, Fact, SourceRecord, format_title, parse_day
 
 
 def read_kev(document: Document) -> Iterator[SourceRecord]:
     """Yield one record for each exploited CVE."""
     for entry in document["vulnerabilities"]:
         details = CveDetails(
-            entry["cveID"], title_of(entry["vulnerabilityName"]), kev=day_of(entry["dateAdded"])
+            entry["cveID"], format_title(entry["vulnerabilityName"]), kev=parse_day(entry["dateAdded"])
         )
-        yield SourceRecord(day_of(document["dateReleased"]), [details])
+        yield SourceRecord(parse_day(document["dateReleased"]), [details])
 
 
 def read_epss(text: str) -> Iterator[SourceRecord]:
     """Yield one record for each line `cve,epss,percentile`. The comment in the first line has the date."""
     dated = re.match(r"#.*score_date:([0-9-]{10})", text)
-    day = day_of(dated[1]) if dated else None
+    day = parse_day(dated[1]) if dated else None
     for line in text.splitlines():
         if line.startswith("CVE-"):
             yield SourceRecord(day, _epss_facts(line))

@@ -55,27 +55,27 @@ def read_file(source: str, path: Path) -> _Documents:
     """Yield the place and the records of each document. Raises FeedError for a file that is damaged or cut."""
     try:
         with path.open("rb") as stream:
-            yield from _unpacked(source, str(path), stream)
+            yield from _unpack_documents(source, str(path), stream)
     except _DAMAGE as error:
         raise FeedError(f"{path} cannot be read: {error}. Download it again.") from error
 
 
-def _unpacked(source: str, name: str, stream: IO[bytes]) -> _Documents:
+def _unpack_documents(source: str, name: str, stream: IO[bytes]) -> _Documents:
     stem, _, suffix = name.rpartition(".")
     if suffix in _OPENERS:
-        yield from _unpacked(source, stem, _OPENERS[suffix](stream))
+        yield from _unpack_documents(source, stem, _OPENERS[suffix](stream))
     elif suffix == "zip":
         with zipfile.ZipFile(stream) as archive:
             for member in archive.namelist():
-                yield from _documents(source, f"{name}/{member}", archive.open(member))
+                yield from _read_documents(source, f"{name}/{member}", archive.open(member))
     elif suffix == "tar":
         with tarfile.open(fileobj=stream, mode="r|") as tar:
             for entry in tar:
                 if entry.isfile() and (content := tar.extractfile(entry)):
-                    yield from _documents(source, f"{name}/{entry.name}", content)
+                    yield from _read_documents(source, f"{name}/{entry.name}", content)
         _drain(stream)
     else:
-        yield from _documents(source, name, stream)
+        yield from _read_documents(source, name, stream)
 
 
 def _drain(stream: IO[bytes]) -> None:
@@ -84,21 +84,21 @@ def _drain(stream: IO[bytes]) -> None:
         pass
 
 
-def _documents(source: str, name: str, stream: IO[bytes]) -> _Documents:
+def _read_documents(source: str, name: str, stream: IO[bytes]) -> _Documents:
     if name.endswith(".jsonl"):
         for number, line in enumerate(iter(partial(stream.readline, MAX_DOCUMENT_BYTES), b""), 1):
             if line.strip():
-                yield f"{name}:{number}", _records(source, f"{name}:{number}", line)
+                yield f"{name}:{number}", _parse_records(source, f"{name}:{number}", line)
     elif name.endswith(".json"):
-        yield name, _records(source, name, stream.read(MAX_DOCUMENT_BYTES))
+        yield name, _parse_records(source, name, stream.read(MAX_DOCUMENT_BYTES))
     elif name.endswith(".csv") and source == "epss":
         yield name, scores.read_epss(stream.read(MAX_DOCUMENT_BYTES).decode(errors="replace"))
-    elif found := re.fullmatch(r".*/v(\d+\.\d+)/.*APKINDEX", name):
+    elif match := re.fullmatch(r".*/v(\d+\.\d+)/.*APKINDEX", name):
         text = stream.read(MAX_DOCUMENT_BYTES).decode(errors="replace")
-        yield name, trackers.read_apk_index(f"alpine:{found[1]}", text)
+        yield name, trackers.read_apk_index(f"alpine:{match[1]}", text)
 
 
-def _records(source: str, place: str, text: bytes) -> Iterable[SourceRecord]:
+def _parse_records(source: str, place: str, text: bytes) -> Iterable[SourceRecord]:
     try:
         document: Any = orjson.loads(text)
     except orjson.JSONDecodeError as error:

@@ -19,8 +19,8 @@ from garrison.vulnerabilities.feeds.model import (
     PackageStatement,
     SourceRecord,
     UnusedEntry,
-    severity_of,
-    title_of,
+    format_title,
+    parse_severity,
 )
 
 
@@ -36,7 +36,7 @@ def read_debian(document: Document) -> Iterator[SourceRecord]:
 
 def _debian_facts(package: str, cve: str, entry: Document) -> Iterator[Fact]:
     if description := entry.get("description"):
-        yield CveDetails(cve, title_of(description))
+        yield CveDetails(cve, format_title(description))
     for codename, state in entry["releases"].items():
         if number := CODENAMES["debian"].get(codename):
             statement = _debian_statement(cve, f"{package}/{cve}/{codename}", state)
@@ -51,21 +51,21 @@ def _debian_statement(cve: str, record: str, state: Document) -> AdvisoryStateme
         case {"status": "resolved", "fixed_version": "0"}:
             return AdvisoryStatement(cve, "not affected", record)
         case {"status": "resolved", "fixed_version": fixed}:
-            return AdvisoryStatement(cve, "fixed", record, fixed, severity_of(urgency))
+            return AdvisoryStatement(cve, "fixed", record, fixed, parse_severity(urgency))
         case {"status": "open"}:
             note = state.get("nodsa_reason") or ("no-dsa" if "nodsa" in state else "")
             note = urgency if urgency in ("unimportant", "end-of-life") else note
-            return AdvisoryStatement(cve, "open", record, "", severity_of(urgency), note)
+            return AdvisoryStatement(cve, "open", record, "", parse_severity(urgency), note)
     return AdvisoryStatement(cve, "unknown", record, note=state["status"])
 
 
 def read_secdb(document: Document) -> Iterator[SourceRecord]:
     """Yield one record for each package of an Alpine repository."""
     for entry in document["packages"]:
-        yield SourceRecord(None, _secfixes(document["distroversion"], entry["pkg"]))
+        yield SourceRecord(None, _secfixes_facts(document["distroversion"], entry["pkg"]))
 
 
-def _secfixes(branch: str, package: Document) -> Iterator[Fact]:
+def _secfixes_facts(branch: str, package: Document) -> Iterator[Fact]:
     for version, lines in package["secfixes"].items():
         record = f"{branch}/{package['name']}/{version}"
         for cve in CVE.findall(" ".join(lines or ())):  # a line may hold several ids
@@ -80,5 +80,10 @@ def read_apk_index(release: str, text: str) -> Iterator[SourceRecord]:
     """Yield one record with the origins (`o:`) of all packages (`P:`) in an APKINDEX."""
     entries = ({line[:1]: line[2:] for line in entry.splitlines()} for entry in text.split("\n\n"))
     yield SourceRecord(
-        None, (PackageOrigin(release, each["P"], each["o"]) for each in entries if "o" in each)
+        None,
+        (
+            PackageOrigin(release, index_entry["P"], index_entry["o"])
+            for index_entry in entries
+            if "o" in index_entry
+        ),
     )

@@ -9,9 +9,9 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Literal, NamedTuple
 
-from garrison.hosts.schema import agent_text
+from garrison.hosts.schema import format_agent_id
 from garrison.hosts.tables import JUDGED_TABLES
-from garrison.vulnerabilities.exports import alert_event
+from garrison.vulnerabilities.exports import to_alert_event
 from garrison.vulnerabilities.findings.fleet import DecisionBook
 from garrison.vulnerabilities.findings.host import HostDossier
 from garrison.vulnerabilities.findings.judged import HostScan, JudgedHost, JudgedPackage, PackageFlaw
@@ -40,17 +40,17 @@ class _Change(NamedTuple):
         return min(self.packages, key=lambda each: (each.name != each.source, each.name, each.version))
 
 
-def _escalation(flaw: PackageFlaw, former: Sequence[PackageFlaw]) -> str:
-    if flaw.details.kev and not any(each.details.kev for each in former):
+def _escalation_reason(flaw: PackageFlaw, former: Sequence[PackageFlaw]) -> str:
+    if flaw.details.kev and not any(former_flaw.details.kev for former_flaw in former):
         return "exploited"
     return (
         "critical"
-        if flaw.severity == "Critical" and all(each.severity != "Critical" for each in former)
+        if flaw.severity == "Critical" and all(former_flaw.severity != "Critical" for former_flaw in former)
         else ""
     )
 
 
-def _changes(
+def _find_changes(
     host: JudgedHost | None, other: JudgedHost | None, is_wanted: Callable[[JudgedPackage, str], bool]
 ) -> list[_Change]:
     """Return the findings that `other` lacks or has in a milder form, the worst first.
@@ -58,8 +58,12 @@ def _changes(
     An update that keeps a CVE keeps its finding, and so does another binary package of the same source.
     """
     others = other.packages if other else ()
-    unchanged = {each.digest for each in others}
-    changed = [each for each in (host.packages if host else ()) if each.digest not in unchanged]
+    unchanged = {judged_package.digest for judged_package in others}
+    changed = [
+        judged_package
+        for judged_package in (host.packages if host else ())
+        if judged_package.digest not in unchanged
+    ]
     relatives = defaultdict(list)
     for package in others if changed else ():
         for name in package.lineages:
@@ -69,7 +73,7 @@ def _changes(
         related = [flaws for name in package.lineages for flaws in relatives[name]]
         for cve, flaw in package.flaws.items():
             former = [flaws[cve] for flaws in related if cve in flaws]
-            reason = _escalation(flaw, former) if former else ""
+            reason = _escalation_reason(flaw, former) if former else ""
             if (reason or not former) and is_wanted(package, cve):
                 changes.setdefault((package.lineages[0], cve), _Change(cve, [], reason)).packages.append(
                     package
@@ -77,15 +81,15 @@ def _changes(
     return sorted(changes.values(), key=lambda change: change.package.flaws[change.cve].risk, reverse=True)
 
 
-def _alerts(
+def _make_alert_events(
     dossier: HostDossier, changes: Sequence[_Change], status: Literal["Active", "Solved"], total: int
 ) -> list[str]:
     """Return the events of the first changes of `total` ones."""
     return [
-        alert_event(
+        to_alert_event(
             dossier.finding(change.package, change.cve),
             status,
-            binaries=sorted({each.name for each in change.packages}),
+            binaries=sorted({package.name for package in change.packages}),
             escalation=change.reason,
             omitted=total - len(changes) if change is changes[-1] else 0,
         )
@@ -116,9 +120,11 @@ class FindingComparison:
         changed = hosts.changed_tables(JUDGED_TABLES, done.moment if is_same_feed else 0)
         synchronized = hosts.synchronized(done.moment)
         agents = sorted(
-            agent for agent in synchronized.union(each.agent for each in changed) if agent > self._last_agent
+            agent
+            for agent in synchronized.union(table_facts.agent for table_facts in changed)
+            if agent > self._last_agent
         )
-        updated = {each.agent for each in changed if each.changed > done.moment}
+        updated = {table_facts.agent for table_facts in changed if table_facts.changed > done.moment}
         events: list[tuple[str, str]] = []
         count = 0
         for agent in agents:
@@ -128,13 +134,16 @@ class FindingComparison:
                 if start == end and is_same_feed:
                     continue
             is_updated = start != end if agent in synchronized else agent in updated
-            events += [(agent_text(agent), text) for text in self._events(agent, start, end, is_updated)]
+            events += [
+                (format_agent_id(agent), text)
+                for text in self._make_host_events(agent, start, end, is_updated)
+            ]
             count += 1
             if max(count, len(events)) >= MAX_BATCH:
                 return FindingEvents(events, AlertCursor(done, target, agent), count, self._omitted)
         return FindingEvents(events, AlertCursor(target), count, self._omitted)
 
-    def _events(self, agent: int, start: int, end: int, is_updated: bool) -> list[str]:
+    def _make_host_events(self, agent: int, start: int, end: int, is_updated: bool) -> list[str]:
         before, after = self._before, self._after
         if before and not is_updated and not after.differs(before, agent, end):
             return []
@@ -142,19 +151,33 @@ class FindingComparison:
         if new is None:
             return []
         events = []
-        if added := _changes(new, old, lambda package, cve: not self._book.of_finding(agent, package, cve)):
+        if added := _find_changes(
+            new, old, lambda package, cve: not self._book.find_decision(agent, package, cve)
+        ):
             dossier = HostDossier(after, self._book, agent, end)
             was_judged = bool(old and before and before.judge.feed.covers(old.platform.release))
-            chosen = self._without_backlog(dossier, added, start) if was_judged else added[:MAX_FIRST_ALERTS]
-            events += _alerts(dossier, self._capped(agent, chosen), "Active", len(added))
-        unjudged = {each.name for each in new.packages if each.obstacle}  # no verdict is not a fix
-        gone = _changes(old, new, lambda package, _: unjudged.isdisjoint(("", package.name)))
+            chosen = (
+                self._limit_first_scan_changes(dossier, added, start)
+                if was_judged
+                else added[:MAX_FIRST_ALERTS]
+            )
+            events += _make_alert_events(
+                dossier, self._limit_host_changes(agent, chosen), "Active", len(added)
+            )
+        unjudged = {
+            judged_package.name for judged_package in new.packages if judged_package.obstacle
+        }  # no verdict is not a fix
+        gone = _find_changes(old, new, lambda package, _: unjudged.isdisjoint(("", package.name)))
         if before and (solved := [change for change in gone if not change.reason]):
             dossier = HostDossier(before, self._book, agent, start)
-            events += _alerts(dossier, self._capped(agent, solved), "Solved", len(solved))
+            events += _make_alert_events(
+                dossier, self._limit_host_changes(agent, solved), "Solved", len(solved)
+            )
         return events
 
-    def _without_backlog(self, dossier: HostDossier, changes: list[_Change], start: int) -> list[_Change]:
+    def _limit_first_scan_changes(
+        self, dossier: HostDossier, changes: list[_Change], start: int
+    ) -> list[_Change]:
         """Return the changes with at most MAX_FIRST_ALERTS of those that the host's first scan brought."""
         chosen, first = [], 0
         for change in changes:
@@ -165,7 +188,7 @@ class FindingComparison:
                 chosen.append(change)
         return chosen
 
-    def _capped(self, agent: int, changes: list[_Change]) -> list[_Change]:
+    def _limit_host_changes(self, agent: int, changes: list[_Change]) -> list[_Change]:
         if len(changes) > MAX_HOST_ALERTS:
-            self._omitted[agent_text(agent)] += len(changes) - MAX_HOST_ALERTS
+            self._omitted[format_agent_id(agent)] += len(changes) - MAX_HOST_ALERTS
         return changes[:MAX_HOST_ALERTS]

@@ -23,17 +23,19 @@ class DecisionBook:
     def __init__(self, decisions: Iterable[FindingDecision], groups: Mapping[str, frozenset[int]]) -> None:
         self._groups = groups
         self.by_cve: dict[str, list[FindingDecision]] = {}
-        for each in sorted(decisions, key=lambda each: (not each.agent, not each.group, not each.package)):
-            self.by_cve.setdefault(each.cve, []).append(each)
+        for decision in sorted(
+            decisions, key=lambda decision: (not decision.agent, not decision.group, not decision.package)
+        ):
+            self.by_cve.setdefault(decision.cve, []).append(decision)
 
     def about(self, package: JudgedPackage, cve: str) -> list[FindingDecision]:
         """Return the decisions about a flaw, the narrowest first."""
         names, versions = ("", package.name, package.source), ("", package.version)
         return [
-            each
-            for each in self.by_cve.get(cve, ())
-            if (scope := each.packages).name in names
-            and each.version in versions
+            decision
+            for decision in self.by_cve.get(cve, ())
+            if (scope := decision.packages).name in names
+            and decision.version in versions
             and scope.covers(package.release, package.architecture)
         ]
 
@@ -43,11 +45,11 @@ class DecisionBook:
             return frozenset([agent_number(decision.agent)])
         return self._groups.get(decision.group, frozenset()) if decision.group else None
 
-    def of_finding(self, agent: int, package: JudgedPackage, cve: str) -> FindingDecision | None:
+    def find_decision(self, agent: int, package: JudgedPackage, cve: str) -> FindingDecision | None:
         """Return the narrowest decision about a finding."""
-        for each in self.about(package, cve):
-            if (agents := self.agents(each)) is None or agent in agents:
-                return each
+        for decision in self.about(package, cve):
+            if (agents := self.agents(decision)) is None or agent in agents:
+                return decision
         return None
 
 
@@ -75,7 +77,9 @@ class FleetIndex:
         tables = (OSINFO, PACKAGES)
         if agents is None:
             changed = dict.fromkeys(self.changed, 0)  # a restored store may lack a host
-            changed |= {each.agent: each.changed for each in scan.hosts.changed_tables(tables, 0)}
+            changed |= {
+                table_facts.agent: table_facts.changed for table_facts in scan.hosts.changed_tables(tables, 0)
+            }
         else:
             changed = {
                 agent: max(scan.hosts.facts(table, agent).changed for table in tables) for agent in agents
@@ -107,26 +111,28 @@ class FleetIndex:
         while (at := digits.find("1", at + 1)) >= 0:
             yield self._agents[at]
 
-    def _set_of(self, agents: Iterable[int] | None) -> int:
-        return -1 if agents is None else sum(1 << self._bits[each] for each in self._bits.keys() & agents)
+    def _to_bitset(self, agents: Iterable[int] | None) -> int:
+        return -1 if agents is None else sum(1 << self._bits[agent] for agent in self._bits.keys() & agents)
 
     def flaws(self, wanted: FindingFilter, book: DecisionBook) -> Iterator[SharedFlaw]:
         """Yield the wanted findings, package by package."""
-        visible, search = self._set_of(wanted.agents), wanted.search.lower()
-        scopes = {each.scope: each for decisions in book.by_cve.values() for each in decisions}
-        sets = {scope: self._set_of(book.agents(each)) for scope, each in scopes.items()}
+        visible, search = self._to_bitset(wanted.agents), wanted.search.lower()
+        scopes = {decision.scope: decision for decisions in book.by_cve.values() for decision in decisions}
+        sets = {scope: self._to_bitset(book.agents(decision)) for scope, decision in scopes.items()}
         for package, holders in self._holders.items():
             if not (holders := holders & visible) or wanted.package not in ("", package.name, package.source):
                 continue
             is_found = search in f"{package.name} {package.source}".lower()
             for cve in package.flaws.keys() & {wanted.cve} if wanted.cve else package.flaws:
                 flaw, decided = package.flaws[cve], 0
-                if not _passes(flaw, wanted) or not (
+                if not _matches_filter(flaw, wanted) or not (
                     is_found or search in f"{cve} {flaw.details.title}".lower()
                 ):
                     continue
-                for each in book.about(package, cve) if cve in book.by_cve and wanted.state != "all" else ():
-                    decided |= sets[each.scope]
+                for decision in (
+                    book.about(package, cve) if cve in book.by_cve and wanted.state != "all" else ()
+                ):
+                    decided |= sets[decision.scope]
                 # Flaws without a decision share one integer.
                 hosts = (
                     holders & decided
@@ -139,7 +145,7 @@ class FleetIndex:
                     yield SharedFlaw(package, flaw, hosts)
 
 
-def _passes(flaw: PackageFlaw, wanted: FindingFilter) -> bool:
+def _matches_filter(flaw: PackageFlaw, wanted: FindingFilter) -> bool:
     return (
         (not wanted.severity or flaw.severity.lower() in wanted.severity)
         and (not wanted.exploited or flaw.details.kev is not None)

@@ -6,19 +6,19 @@ from functools import cached_property
 
 from garrison.core.errors import Refused
 from garrison.hosts.reader import HostRow
-from garrison.hosts.schema import END_OF_TIME, SECOND, agent_text, time_of
+from garrison.hosts.schema import END_OF_TIME, SECOND, format_agent_id, from_timestamp_us
 from garrison.hosts.tables import OSINFO, PACKAGES
-from garrison.vulnerabilities.exports import reference_of
-from garrison.vulnerabilities.feeds.model import format_of
+from garrison.vulnerabilities.exports import advisory_url
+from garrison.vulnerabilities.feeds.model import release_package_format
 from garrison.vulnerabilities.findings.fleet import DecisionBook
 from garrison.vulnerabilities.findings.judged import (
     Cells,
     HostScan,
     JudgedPackage,
-    installed_package,
-    platform_of,
-    rating,
+    make_rating_fields,
     severity_by_score,
+    to_host_platform,
+    to_installed_package,
     windows_package,
 )
 from garrison.vulnerabilities.reports import CitedRecord, CveExplanation, ExplainedPackage, HostFinding
@@ -43,40 +43,46 @@ class HostDossier:
         self._as_of = END_OF_TIME - 1 if as_of is None else as_of
         if (system := scan.os_row(agent, as_of)) is None:
             raise Refused(
-                f"Agent {agent_text(agent)} has not reported its operating system for that time.", 1307
+                f"Agent {format_agent_id(agent)} has not reported its operating system for that time.", 1307
             )
         self._system = system
-        self._platform = platform_of(system)
+        self._platform = to_host_platform(system)
         self._packages: dict[str, _Versions] = {}
 
-    def _newest(self, rows: list[HostRow]) -> list[HostRow]:
+    def _sort_newest_first(self, rows: list[HostRow]) -> list[HostRow]:
         """Return the rows that began by the moment, the one that lasted longest first."""
         begun = (row for row in rows if row.since <= self._as_of)
         return sorted(begun, key=lambda row: -(row.until or END_OF_TIME))[:MAX_FORMER_VERSIONS]
 
     @cached_property
-    def _systems(self) -> _Versions:
+    def _system_versions(self) -> _Versions:
         versions = []
-        for row in self._newest(self._scan.hosts.versions(OSINFO, self._agent)):
+        for row in self._sort_newest_first(self._scan.hosts.versions(OSINFO, self._agent)):
             host = self._scan.host(self._agent, min(self._as_of, (row.until or END_OF_TIME) - 1))
-            versions.append((row, [each for each in (host.packages if host else ()) if each.is_system]))
+            versions.append(
+                (row, [package for package in (host.packages if host else ()) if package.is_system])
+            )
         return versions
 
-    def _versions(self, package: JudgedPackage) -> _Versions:
+    def _package_versions(self, package: JudgedPackage) -> _Versions:
         if package.is_system:
-            return self._systems
+            return self._system_versions
         if package.name not in self._packages:
-            rows = self._newest(self._scan.hosts.versions(PACKAGES, self._agent, name=package.name))
+            rows = self._sort_newest_first(
+                self._scan.hosts.versions(PACKAGES, self._agent, name=package.name)
+            )
             judged = ((row, self._scan.judge.package(self._platform, row.cells)) for row in rows)
-            self._packages[package.name] = [(row, [each]) for row, each in judged if each]
+            self._packages[package.name] = [
+                (row, [judged_package]) for row, judged_package in judged if judged_package
+            ]
         return self._packages[package.name]
 
     def since(self, package: JudgedPackage, cve: str) -> tuple[int, bool]:
         """Return the start of the unbroken line of affected versions, and True if it may have begun earlier."""
         start = min(self._as_of, self._scan.hosts.moment), False
-        for number, (row, packages) in enumerate(self._versions(package), 1):
+        for number, (row, packages) in enumerate(self._package_versions(package), 1):
             is_adjacent = (row.until or END_OF_TIME) + MAX_GAP_S * SECOND >= start[0] >= row.since
-            if is_adjacent and any(cve in each.flaws for each in packages):
+            if is_adjacent and any(cve in judged_package.flaws for judged_package in packages):
                 start = row.since, row.is_initial or number == MAX_FORMER_VERSIONS
         return start
 
@@ -85,23 +91,23 @@ class HostDossier:
         details, severity, statement, reason = package.flaws[cve]
         since, is_first_scan = self.since(package, cve)
         return HostFinding(
-            **rating(details, severity),
-            agent=agent_text(self._agent),
+            **make_rating_fields(details, severity),
+            agent=format_agent_id(self._agent),
             release=package.release,
             package=package.name,
             source=package.source,
             source_version=package.source_version,
             version=package.version,
             architecture=package.architecture,
-            format=format_of(package.release),
+            format=release_package_format(package.release),
             fixed_version=statement.fixed,
             note=statement.note,
             record=statement.record,
-            reference=reference_of(package.release, statement.record, cve),
+            reference=advisory_url(package.release, statement.record, cve),
             reason=reason,
-            since=time_of(since).replace(microsecond=0),
+            since=from_timestamp_us(since).replace(microsecond=0),
             since_first_scan=is_first_scan,
-            decision=self._book.of_finding(self._agent, package, cve),
+            decision=self._book.find_decision(self._agent, package, cve),
         )
 
     def explain(self, cve: str) -> CveExplanation:
@@ -112,18 +118,22 @@ class HostDossier:
             if windows
             else [row.cells for row in self._scan.hosts.rows(PACKAGES, [self._agent], self._as_of)]
         )
-        explained = (self._explained(cells, cve) for cells in rows if cells["format"] == format_of(release))
+        explained = (
+            self._explain_package(cells, cve)
+            for cells in rows
+            if cells["format"] == release_package_format(release)
+        )
         packages = sorted(
             filter(None, explained), key=lambda each: (_WORST_FIRST.index(each.verdict), each.package)
         )
         unknown = f"No record of {release} names {cve} for an installed package."
         details, worst = feed.details(cve), packages[0] if packages else None
         return CveExplanation(
-            **rating(
+            **make_rating_fields(
                 details,
                 worst.finding.severity if worst and worst.finding else severity_by_score(details.cvss),
             ),
-            agent=agent_text(self._agent),
+            agent=format_agent_id(self._agent),
             release=release,
             kernel=self._platform.kernel,
             feed_built=feed.summary.built,
@@ -132,22 +142,22 @@ class HostDossier:
             packages=packages,
         )
 
-    def _explained(self, cells: Cells, cve: str) -> ExplainedPackage | None:
-        package = installed_package(cells)
+    def _explain_package(self, cells: Cells, cve: str) -> ExplainedPackage | None:
+        package = to_installed_package(cells)
         case = PackageCase(self._scan.judge.feed, self._platform, package)
         if not (statements := case.statements(cve)) and not case.is_left_out:
             return None
         verdict, judged = case.verdict(cve), self._scan.judge.package(self._platform, cells)
         records = [
             CitedRecord(
-                record=each.record,
-                state=each.state,
-                fixed_version=each.fixed,
-                note=each.note,
-                channel=f"{each.branch} {each.stream}".strip(),
-                decides=each == verdict.statement,
+                record=statement.record,
+                state=statement.state,
+                fixed_version=statement.fixed,
+                note=statement.note,
+                channel=f"{statement.branch} {statement.stream}".strip(),
+                decides=statement == verdict.statement,
             )
-            for each in statements
+            for statement in statements
         ]
         return ExplainedPackage(
             package=package.name,

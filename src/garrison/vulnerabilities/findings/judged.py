@@ -16,13 +16,13 @@ from garrison.core.rpc import Document, encode
 from garrison.hosts.reader import HostReader
 from garrison.hosts.tables import OSINFO, PACKAGES, Cell
 from garrison.vulnerabilities.feeds.file_store import FeedFile
-from garrison.vulnerabilities.feeds.model import AdvisoryStatement, CveDetails, format_of
+from garrison.vulnerabilities.feeds.model import AdvisoryStatement, CveDetails, release_package_format
 from garrison.vulnerabilities.reports import ShownSeverity
 from garrison.vulnerabilities.verdicts.matcher import PackageCase
 from garrison.vulnerabilities.verdicts.subject import (
     HostPlatform,
     InstalledPackage,
-    release_of,
+    feed_release_name,
     windows_platform,
 )
 
@@ -70,7 +70,7 @@ def severity_by_score(cvss: float | None) -> ShownSeverity:
     return "Untriaged" if cvss is None else _RATINGS[sum(cvss >= bound for bound in (4, 7, 9))]
 
 
-def rating(details: CveDetails, severity: ShownSeverity) -> Document:
+def make_rating_fields(details: CveDetails, severity: ShownSeverity) -> Document:
     """Return the members of `RatedCve`."""
     scores = {"cvss": details.cvss, "vector": details.vector, "epss": details.epss, "kev": details.kev}
     return {
@@ -113,8 +113,8 @@ class JudgedPackage:
     def digest(self) -> bytes:
         """Equal for packages with equal findings. It leaves out EPSS, which changes daily."""
         flaws = [
-            (cve, each.severity, each.details.cvss, each.statement.fixed, bool(each.details.kev))
-            for cve, each in self.flaws.items()
+            (cve, flaw.severity, flaw.details.cvss, flaw.statement.fixed, bool(flaw.details.kev))
+            for cve, flaw in self.flaws.items()
         ]
         return hashlib.sha256(encode([self.name, self.version, self.architecture, flaws])).digest()[:12]
 
@@ -126,16 +126,16 @@ class JudgedHost(NamedTuple):
     packages: tuple[JudgedPackage, ...]
 
 
-def _text(cells: Cells, name: str) -> str:
+def _get_cell_text(cells: Cells, name: str) -> str:
     return str(cells.get(name) or "").strip()[:300]
 
 
 def windows_package(system: Cells) -> Cells | None:
     """Return Windows itself as a package row; None for other systems."""
-    if "windows" not in (_text(system, "os_platform") or _text(system, "os_name")).lower():
+    if "windows" not in (_get_cell_text(system, "os_platform") or _get_cell_text(system, "os_name")).lower():
         return None
-    joined = ".".join(_text(system, name) or "0" for name in ("os_major", "os_minor", "os_build"))
-    version = max(_text(system, "os_version"), joined, key=lambda text: text.count("."))
+    joined = ".".join(_get_cell_text(system, name) or "0" for name in ("os_major", "os_minor", "os_build"))
+    version = max(_get_cell_text(system, "os_version"), joined, key=lambda text: text.count("."))
     return {
         "name": system["os_name"],
         "version": version,
@@ -144,26 +144,34 @@ def windows_package(system: Cells) -> Cells | None:
     }
 
 
-def platform_of(system: Cells) -> HostPlatform:
+def to_host_platform(system: Cells) -> HostPlatform:
     """Return the platform of a row of `osinfo`."""
     if windows := windows_package(system):
-        return windows_platform(_text(windows, "name"), _text(windows, "version"))
-    version = _text(system, "os_version") or f"{_text(system, 'os_major')}.{_text(system, 'os_minor')}"
-    return HostPlatform(release_of(_text(system, "os_platform"), version), _text(system, "release"))
-
-
-def installed_package(cells: Cells) -> InstalledPackage:
-    """Return the package of a row."""
-    return InstalledPackage(
-        _text(cells, "name"), _text(cells, "version"), _text(cells, "source"), _text(cells, "vendor")
+        return windows_platform(_get_cell_text(windows, "name"), _get_cell_text(windows, "version"))
+    version = (
+        _get_cell_text(system, "os_version")
+        or f"{_get_cell_text(system, 'os_major')}.{_get_cell_text(system, 'os_minor')}"
+    )
+    return HostPlatform(
+        feed_release_name(_get_cell_text(system, "os_platform"), version), _get_cell_text(system, "release")
     )
 
 
-def _identity(platform: HostPlatform, cells: Cells) -> tuple[object, ...]:
+def to_installed_package(cells: Cells) -> InstalledPackage:
+    """Return the package of a row."""
+    return InstalledPackage(
+        _get_cell_text(cells, "name"),
+        _get_cell_text(cells, "version"),
+        _get_cell_text(cells, "source"),
+        _get_cell_text(cells, "vendor"),
+    )
+
+
+def _package_key(platform: HostPlatform, cells: Cells) -> tuple[object, ...]:
     return platform.release, *map(cells.get, ("name", "version", "source", "vendor", "architecture"))
 
 
-def _alerted(package: JudgedPackage | None) -> set[tuple[str, bool, bool]]:
+def _alert_relevant_facts(package: JudgedPackage | None) -> set[tuple[str, bool, bool]]:
     """Return the facts about a package's flaws whose change raises an alert."""
     flaws = package.flaws if package else {}
     return {(cve, flaw.severity == "Critical", bool(flaw.details.kev)) for cve, flaw in flaws.items()}
@@ -180,29 +188,29 @@ class FleetJudge:
 
     def package(self, platform: HostPlatform, cells: Cells) -> JudgedPackage | None:
         """Return the verdicts about a package row; None if it has neither a flaw nor an obstacle."""
-        if cells["format"] != format_of(platform.release):
+        if cells["format"] != release_package_format(platform.release):
             return None
-        key = _identity(platform, cells)
+        key = _package_key(platform, cells)
         for known in (key, (*key, platform.kernel)):
             if known in self._judged:
                 return self._judged[known]
         if len(self._judged) + self._flaw_count >= MAX_REMEMBERED:
             self._judged, self._flaws, self._flaw_count = {}, {}, 0
-        package, judged = installed_package(cells), None
+        package, judged = to_installed_package(cells), None
         case = PackageCase(self.feed, platform, package)
-        flaws, obstacle = self._flaws_of(case), case.obstacle()
+        flaws, obstacle = self._find_flaws(case), case.obstacle()
         if flaws or obstacle:
             is_system = cells["format"] == "win" or (case.depends_on_kernel and bool(platform.kernel))
-            names = package.name, package.version, _text(cells, "architecture"), case.source
+            names = package.name, package.version, _get_cell_text(cells, "architecture"), case.source
             judged = JudgedPackage(platform.release, *names, is_system, flaws, obstacle, case.subject.version)
         self._judged[(*key, platform.kernel) if case.depends_on_kernel else key] = judged
         return judged
 
     def depends_on_kernel(self, platform: HostPlatform, cells: Cells) -> bool:
         """Return whether the row that was just judged can get other verdicts with another running kernel."""
-        return (*_identity(platform, cells), platform.kernel) in self._judged
+        return (*_package_key(platform, cells), platform.kernel) in self._judged
 
-    def _flaws_of(self, case: PackageCase) -> dict[str, PackageFlaw]:
+    def _find_flaws(self, case: PackageCase) -> dict[str, PackageFlaw]:
         if (flaws := self._flaws.get(key := case.comparison)) is None:
             flaws = {}
             for _, reason, statement in case.affected():
@@ -234,14 +242,14 @@ class HostScan:
         """Return the verdicts about a host at a moment; None if it had not reported its operating system."""
         if (system := self.os_row(agent, as_of)) is None:
             return None
-        platform = platform_of(system)
+        platform = to_host_platform(system)
         if not self.judge.feed.covers(platform.release):
             obstacle = f"The host cannot be judged: the feed has no records of {platform.release}."
             return JudgedHost(platform, (JudgedPackage(platform.release, "", obstacle=obstacle),))
         if windows := windows_package(system):
             return JudgedHost(platform, tuple(filter(None, [self.judge.package(platform, windows)])))
         return JudgedHost(
-            platform, self._packages(platform, set(self.hosts.content_ids(PACKAGES, agent, as_of)))
+            platform, self._judge_packages(platform, set(self.hosts.content_ids(PACKAGES, agent, as_of)))
         )
 
     def differs(self, former: HostScan, agent: int, as_of: int) -> bool:
@@ -251,30 +259,38 @@ class HostScan:
         """
         if (system := self.os_row(agent, as_of)) is None:
             return False
-        platform, scans = platform_of(system), (former, self)
-        if windows_package(system) or not all(each.judge.feed.covers(platform.release) for each in scans):
+        platform, scans = to_host_platform(system), (former, self)
+        if windows_package(system) or not all(
+            host_scan.judge.feed.covers(platform.release) for host_scan in scans
+        ):
             return True
         equal = self._equal.setdefault(platform.release, set())
         ids = set(filterfalse(equal.__contains__, self.hosts.content_ids(PACKAGES, agent, as_of)))
         former._rows = self._rows
         for scan in scans:
-            scan._packages(platform, ids)
-        (old_seen, old_flawed), (new_seen, new_flawed) = (each._releases[platform.release] for each in scans)
+            scan._judge_packages(platform, ids)
+        (old_seen, old_flawed), (new_seen, new_flawed) = (
+            host_scan._releases[platform.release] for host_scan in scans
+        )
         same = {
             content
             for content in ids
-            if _alerted(old_flawed.get(content)) == _alerted(new_flawed.get(content))
+            if _alert_relevant_facts(old_flawed.get(content))
+            == _alert_relevant_facts(new_flawed.get(content))
         }
         equal |= same & old_seen & new_seen
         return same != ids
 
-    def _packages(self, platform: HostPlatform, ids: set[int]) -> tuple[JudgedPackage, ...]:
+    def _judge_packages(self, platform: HostPlatform, ids: set[int]) -> tuple[JudgedPackage, ...]:
         seen, flawed = self._releases.setdefault(platform.release, (set(), {}))
         if len(self._rows) > MAX_REMEMBERED:
             self._rows = {}
         new, room = ids - seen, MAX_HOST_FINDINGS
         if unread := new.difference(self._rows):
-            self._rows.update((each.id, each.cells) for each in self.hosts.contents(PACKAGES, unread))
+            self._rows.update(
+                (package_entry.id, package_entry.cells)
+                for package_entry in self.hosts.contents(PACKAGES, unread)
+            )
         for content in sorted(new):
             flawed.pop(content, None)  # a kernel package has the verdicts of the former host
             if room < 0:
@@ -284,9 +300,11 @@ class HostScan:
                 room -= len(judged.flaws)
             if not self.judge.depends_on_kernel(platform, self._rows[content]):
                 seen.add(content)
-        found = tuple(dict.fromkeys(map(flawed.__getitem__, sorted(flawed.keys() & ids))))
-        if room >= 0 and sum(map(len, map(attrgetter("flaws"), found))) <= MAX_HOST_FINDINGS:
-            return found
-        fitting = bisect_right(list(accumulate(len(each.flaws) for each in found)), MAX_HOST_FINDINGS)
+        flawed_packages = tuple(dict.fromkeys(map(flawed.__getitem__, sorted(flawed.keys() & ids))))
+        if room >= 0 and sum(map(len, map(attrgetter("flaws"), flawed_packages))) <= MAX_HOST_FINDINGS:
+            return flawed_packages
+        fitting = bisect_right(
+            list(accumulate(len(package_entry.flaws) for package_entry in flawed_packages)), MAX_HOST_FINDINGS
+        )
         obstacle = f"Further packages are not judged: the host has over {MAX_HOST_FINDINGS} findings."
-        return *found[:fitting], JudgedPackage(platform.release, "", obstacle=obstacle)
+        return *flawed_packages[:fitting], JudgedPackage(platform.release, "", obstacle=obstacle)

@@ -13,11 +13,11 @@ import msgspec
 from msgspec.structs import replace
 
 from garrison.core.errors import GarrisonError, Refused
-from garrison.core.garbage import collect_rarely
+from garrison.core.garbage import reduce_gc_frequency
 from garrison.core.request_process import serve_requests
 from garrison.core.rpc import TABLE, encode
 from garrison.hosts.reader import HostReader, read_hosts
-from garrison.hosts.schema import SECOND, moment_of, store_path, time_of
+from garrison.hosts.schema import SECOND, from_timestamp_us, store_path, to_timestamp_us
 from garrison.vulnerabilities import rpc
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import FeedError
@@ -35,7 +35,7 @@ from garrison.vulnerabilities.findings.messages import (
     FindingRequest,
     ReportRequest,
 )
-from garrison.vulnerabilities.findings.views import FleetViews, packed, unpacked
+from garrison.vulnerabilities.findings.views import FleetViews, pack_counts, unpack_counts
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
 from garrison.vulnerabilities.reports import FindingTrend, TrendDay
 
@@ -73,7 +73,7 @@ class TrendCounter:
         self, scan: HostScan, index: FleetIndex, agents: Sequence[int] | None, has_time: Callable[[], bool]
     ) -> FindingTrend:
         """Return the trend of the present hosts. The past of further hosts is read only while `has_time`."""
-        of_package = cache(lambda package: packed(package.counts))
+        of_package = cache(lambda package: pack_counts(package.counts))
 
         def of_host(host: JudgedHost | None) -> int:
             return sum(map(of_package, host.packages)) if host else 0
@@ -94,7 +94,7 @@ class TrendCounter:
             if agent in self._past:
                 series.append([*self._past[agent], today])
         days = [
-            TrendDay(day=time_of(day * DAY).date(), **unpacked(sum(counts)))
+            TrendDay(day=from_timestamp_us(day * DAY).date(), **unpack_counts(sum(counts)))
             for day, *counts in zip(self.days, *series, strict=True)
             if (day + 1) * DAY > scan.hosts.kept_since
         ]
@@ -138,17 +138,17 @@ class FindingScanner:
             return rpc.PublishedFeed(feed.digest, feed.key, feed.summary, request.at)
         with read_hosts(store_path(self._folder.root)) as hosts:
             return (
-                self._events(request, hosts)
+                self._next_finding_events(request, hosts)
                 if isinstance(request, EventRequest)
                 else self._report(request, hosts)
             )
 
-    def _of(self, name: str, present: str) -> _FeedResults:
+    def _get_feed_results(self, name: str, present: str) -> _FeedResults:
         """Return the results of a feed, or of the present one if this node lacks it. At most two stay in memory."""
         if name not in self._results:
-            path = next((each for each in self._folder.copies() if each.name == name), None)
+            path = next((feed_copy for feed_copy in self._folder.copies() if feed_copy.name == name), None)
             if path is None and name != present:
-                return self._of(present, present)
+                return self._get_feed_results(present, present)
             if path is None:
                 raise FeedError("This node's copy of the feed is gone. Ask again.")
             try:
@@ -160,24 +160,37 @@ class FindingScanner:
                     path.rename(path.with_suffix(".damaged"))
                 raise
             kept = [present] if present in self._results else list(self._results)[-1:]
-            self._results = {each: self._results[each] for each in kept} | {name: _FeedResults(feed)}
+            self._results = {feed_copy: self._results[feed_copy] for feed_copy in kept} | {
+                name: _FeedResults(feed)
+            }
         return self._results[name]
 
-    def _book(self, context: FindingContext, as_of: datetime | None = None) -> DecisionBook:
-        made = (each for each in self._folder.decisions() if not (as_of and each.at and each.at > as_of))
-        return DecisionBook((each for each in made if each.holds_at(as_of or context.at)), context.groups)
+    def _load_decision_book(self, context: FindingContext, as_of: datetime | None = None) -> DecisionBook:
+        made = (
+            decision
+            for decision in self._folder.decisions()
+            if not (as_of and decision.at and decision.at > as_of)
+        )
+        return DecisionBook(
+            (decision for decision in made if decision.holds_at(as_of or context.at)), context.groups
+        )
 
     def _report(self, request: ReportRequest, hosts: HostReader) -> object:
         context, wanted = request.context, request.wanted
-        as_of = moment_of(wanted.as_of) if wanted.as_of else None
+        as_of = to_timestamp_us(wanted.as_of) if wanted.as_of else None
         if as_of is not None and as_of < hosts.kept_since:
-            raise Refused(f"The history of the hosts begins at {time_of(hosts.kept_since):%Y-%m-%d %H:%M}.")
+            raise Refused(
+                f"The history of the hosts begins at {from_timestamp_us(hosts.kept_since):%Y-%m-%d %H:%M}."
+            )
         name = (
-            self._folder.known_at(wanted.as_of).name
+            self._folder.find_copy_as_of(wanted.as_of).name
             if wanted.as_of and wanted.knowledge == "then"
             else context.feed
         )
-        results, book = self._of(name, context.feed), self._book(context, wanted.as_of)
+        results, book = (
+            self._get_feed_results(name, context.feed),
+            self._load_decision_book(context, wanted.as_of),
+        )
         scan = HostScan(results.judge, hosts)
         if request.name == TABLE[rpc.ExplainCve].name:
             if not wanted.agents:
@@ -187,26 +200,30 @@ class FindingScanner:
         index.update(scan, wanted.agents)
         if view := _VIEWS.get(request.name):
             return view(FleetViews(scan, index, book, wanted))
-        tomorrow, deadline = moment_of(context.at) // DAY + 1, time.monotonic() + TREND_WITHIN_S
+        tomorrow, deadline = to_timestamp_us(context.at) // DAY + 1, time.monotonic() + TREND_WITHIN_S
         if results.trend.days != (days := range(tomorrow - wanted.days, tomorrow)):
             results.trend = TrendCounter(days)
         return results.trend.count(scan, index, wanted.agents, lambda: time.monotonic() < deadline)
 
-    def _events(self, request: EventRequest, hosts: HostReader) -> FindingEvents:
+    def _next_finding_events(self, request: EventRequest, hosts: HostReader) -> FindingEvents:
         cursor, present = request.cursor, request.context.feed
         if hosts.moment < (cursor.target or cursor.done).moment:  # this node is behind the former master
             return FindingEvents([], cursor)
         target = cursor.target or AlertPosition(hosts.moment, present)
-        after = HostScan(self._of(target.feed, present).judge, hosts)
-        before = HostScan(self._of(cursor.done.feed, present).judge, hosts) if cursor.done.feed else None
-        found = FindingComparison(
-            before, after, self._book(request.context), replace(cursor, target=target)
+        after = HostScan(self._get_feed_results(target.feed, present).judge, hosts)
+        before = (
+            HostScan(self._get_feed_results(cursor.done.feed, present).judge, hosts)
+            if cursor.done.feed
+            else None
+        )
+        batch = FindingComparison(
+            before, after, self._load_decision_book(request.context), replace(cursor, target=target)
         ).step()
-        if found.cursor.done.feed != cursor.done.feed:
+        if batch.cursor.done.feed != cursor.done.feed:
             self._results.pop(cursor.done.feed, None)
-        return found
+        return batch
 
 
 if __name__ == "__main__":
-    collect_rarely()
+    reduce_gc_frequency()
     serve_requests(FindingScanner(Path(sys.argv[1])).reply)

@@ -8,21 +8,21 @@ from itertools import takewhile
 
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.microsoft import WINDOWS_VERSION
-from garrison.vulnerabilities.feeds.model import SOURCE_RPM, AdvisoryStatement, format_of
+from garrison.vulnerabilities.feeds.model import SOURCE_RPM, AdvisoryStatement, release_package_format
 from garrison.vulnerabilities.verdicts.streams import StreamGuide
 from garrison.vulnerabilities.verdicts.subject import (
     HostPlatform,
     InstalledPackage,
-    foreign_mark,
+    find_third_party_marker,
     idle_kernel_reason,
     is_kernel_package,
-    subject_of,
+    make_subject,
 )
 from garrison.vulnerabilities.verdicts.weighing import (
     ComparedVersion,
     PackageVerdict,
+    decide_verdict,
     no_data_verdict,
-    weigh,
 )
 from garrison.wire.package_versions import UnorderedVersion, version_key
 
@@ -34,8 +34,8 @@ class PackageCase:
         self._feed = feed
         self._platform = platform
         self._package = package
-        self._format = format_of(platform.release)
-        self.subject = subject_of(platform.release, package)
+        self._format = release_package_format(platform.release)
+        self.subject = make_subject(platform.release, package)
         self.source = self.subject.source or feed.origin(platform.release, package.name)
         index = feed.index(self.subject.release)
         names = [self.source]
@@ -54,10 +54,10 @@ class PackageCase:
         return not all(entry.span for entry in self._entries)
 
     @cached_property
-    def _installed(self) -> ComparedVersion | PackageVerdict:
+    def _version_or_verdict(self) -> ComparedVersion | PackageVerdict:
         """The version to compare, or the verdict that holds for all CVEs."""
         package, version = self._package, self.subject.version
-        if mark := foreign_mark(self.subject, package.vendor):
+        if mark := find_third_party_marker(self.subject, package.vendor):
             return no_data_verdict(
                 f"{package.name} {package.version}", f"{mark!r} shows that another vendor built it"
             )
@@ -81,53 +81,56 @@ class PackageCase:
         return ComparedVersion(f"The backport of {name}" if is_backport else name, version, key, self._format)
 
     @cached_property
-    def _blocks(self) -> list[list[AdvisoryStatement]]:
+    def _statement_blocks(self) -> list[list[AdvisoryStatement]]:
         return [self._feed.statements(entry) for entry in self._entries]
 
     @cached_property
-    def _streams(self) -> StreamGuide:
-        return StreamGuide([each for block in self._blocks for each in block])
+    def _stream_guide(self) -> StreamGuide:
+        return StreamGuide([statement for block in self._statement_blocks for statement in block])
 
     @property
     def comparison(self) -> tuple[object, ...]:
         """Equal for packages with equal verdicts, such as the binary packages of one source."""
-        return (self._installed, self._package.stream, *self._entries) if self._entries else ()
+        return (self._version_or_verdict, self._package.stream, *self._entries) if self._entries else ()
 
     def obstacle(self) -> str:
         """Return why the package cannot be judged although the feed knows its name, or an empty text."""
-        verdict = self._installed if self._entries else None
+        verdict = self._version_or_verdict if self._entries else None
         return verdict.reason if isinstance(verdict, PackageVerdict) and verdict.verdict == "no data" else ""
 
     def statements(self, cve: str) -> list[AdvisoryStatement]:
         """Return the statements about a CVE. A statement about a binary rpm hides all about its source."""
-        for block in self._blocks:
+        for block in self._statement_blocks:
             rest = (block[at] for at in range(bisect_left(block, cve, key=lambda each: each.cve), len(block)))
-            if found := list(takewhile(lambda each: each.cve == cve, rest)):
-                return found
+            if matches := list(takewhile(lambda each: each.cve == cve, rest)):
+                return matches
         return []
 
     def verdict(self, cve: str) -> PackageVerdict:
         """Return the verdict about one CVE."""
         if not self._feed.covers(self.subject.release):
             return no_data_verdict(self._package.name, f"the feed has no records of {self.subject.release}")
-        if isinstance(self._installed, PackageVerdict):
-            return self._installed
+        if isinstance(self._version_or_verdict, PackageVerdict):
+            return self._version_or_verdict
         if not (statements := self.statements(cve)):
             return PackageVerdict(
                 "no data", f"No record of {self.subject.release} names {cve} for {self.source}."
             )
         if self._format == "rpm":
-            statements = self._streams.select(statements, self._package)
-        return weigh(statements, self._installed)
+            statements = self._stream_guide.select(statements, self._package)
+        return decide_verdict(statements, self._version_or_verdict)
 
     def affected(self) -> list[PackageVerdict]:
         """Return all verdicts `affected`, sorted by CVE."""
-        if not self._entries or isinstance(self._installed, PackageVerdict):
+        if not self._entries or isinstance(self._version_or_verdict, PackageVerdict):
             return []
-        key = self._installed.key
+        key = self._version_or_verdict.key
         if all(key >= entry.safe_from for entry in self._entries):
             return []
         suspects = {
-            each.cve for block in self._blocks for each in block if each.key > key or each.state == "open"
+            statement.cve
+            for block in self._statement_blocks
+            for statement in block
+            if statement.key > key or statement.state == "open"
         }
         return [verdict for cve in sorted(suspects) if (verdict := self.verdict(cve)).verdict == "affected"]

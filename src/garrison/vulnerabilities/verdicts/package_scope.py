@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
-from garrison.vulnerabilities.feeds.model import CODENAMES, format_of
-from garrison.vulnerabilities.verdicts.subject import release_of
+from garrison.vulnerabilities.feeds.model import CODENAMES, release_package_format
+from garrison.vulnerabilities.verdicts.subject import feed_release_name
 
 _VENDORS = {"alma": "almalinux", "rockylinux": "rocky", "rocky-linux": "rocky", "opensuse": "opensuse-leap"}
 _RHEL_REPOSITORY = re.compile(r"rhel-[0-9]+")
@@ -31,7 +31,7 @@ class PackageScope(NamedTuple):
     def covers(self, release: str, architecture: str) -> bool:
         """Return True if a package of this name on such a host is meant."""
         return (
-            self.format in ("", format_of(release))
+            self.format in ("", release_package_format(release))
             and self.vendor in ("", release.partition(":")[0])
             and self.release in ("", release)
             and self.architecture in ("", architecture)
@@ -39,7 +39,7 @@ class PackageScope(NamedTuple):
 
 
 @lru_cache(maxsize=16_384)
-def scope_of(package: str) -> PackageScope:
+def parse_package_scope(package: str) -> PackageScope:
     """Return the scope of a plain name, or of the purl of a deb, rpm or apk package. Raises ValueError."""
     if not package.startswith("pkg:"):
         return PackageScope(package)
@@ -51,11 +51,11 @@ def scope_of(package: str) -> PackageScope:
     if purl["version"]:
         raise ValueError("a purl must come without its version, which has a member of its own")
     qualifiers, namespace = purl["qualifiers"] or {}, (purl["namespace"] or "").lower()
-    distro, architecture = distro_of(qualifiers).lower(), qualifiers.get("arch", "")
+    distro, architecture = get_distro_qualifier(qualifiers).lower(), qualifiers.get("arch", "")
     if namespace == "opensuse" and "tumbleweed" in distro:
         namespace, distro = "opensuse-tumbleweed", ""
-    vendor = release_of(_VENDORS.get(namespace, namespace), "").partition(":")[0]
-    release = _release(vendor, distro) if distro else ""
+    vendor = feed_release_name(_VENDORS.get(namespace, namespace), "").partition(":")[0]
+    release = _resolve_release(vendor, distro) if distro else ""
     return PackageScope(
         purl["name"],
         purl["type"],
@@ -65,7 +65,7 @@ def scope_of(package: str) -> PackageScope:
     )
 
 
-def distro_of(qualifiers: Mapping[str, str]) -> str:
+def get_distro_qualifier(qualifiers: Mapping[str, str]) -> str:
     """Return the release that the qualifiers of a purl name, or an empty text. Publishers use several names for it."""
     if repository := _RHEL_REPOSITORY.match(qualifiers.get("repository_id", "")):
         qualifiers = {"os_version": repository[0], **qualifiers}
@@ -76,9 +76,9 @@ def distro_of(qualifiers: Mapping[str, str]) -> str:
     return distro
 
 
-def _release(vendor: str, distro: str) -> str:
+def _resolve_release(vendor: str, distro: str) -> str:
     codenames = CODENAMES.get(vendor, {})
     number = next((codenames[word] for word in re.split(r"[/-]", distro) if word in codenames), distro)
-    if not vendor or (release := release_of(vendor, number.removeprefix(f"{vendor}-"))).endswith(":"):
+    if not vendor or (release := feed_release_name(vendor, number.removeprefix(f"{vendor}-"))).endswith(":"):
         raise ValueError(f"the release {distro[:40]!r} is unknown")
     return release

@@ -5,12 +5,12 @@ from __future__ import annotations
 from msgspec import Struct
 
 from garrison.vulnerabilities.feeds.file_store import FeedFile
-from garrison.vulnerabilities.feeds.model import ShortText, format_of
+from garrison.vulnerabilities.feeds.model import ShortText, release_package_format
 from garrison.vulnerabilities.verdicts.matcher import PackageCase
 from garrison.vulnerabilities.verdicts.subject import (
     HostPlatform,
     InstalledPackage,
-    release_of,
+    feed_release_name,
     windows_platform,
 )
 
@@ -31,14 +31,14 @@ class PackageQuery(Struct, frozen=True):
     module: ShortText | None = None
 
 
-def case_of(feed: FeedFile, row: PackageQuery) -> PackageCase:
+def make_package_case(feed: FeedFile, row: PackageQuery) -> PackageCase:
     """Return the case that a host with this package would have."""
     if row.distribution.lower() == "windows":
         platform = windows_platform(row.release, row.installed_version)
     else:
-        platform = HostPlatform(release_of(row.distribution, row.release), row.running_kernel or "")
+        platform = HostPlatform(feed_release_name(row.distribution, row.release), row.running_kernel or "")
     name, source = row.binary_package or row.source_package or row.release, row.source_package or ""
-    if row.source_version and format_of(platform.release) == "deb":
+    if row.source_version and release_package_format(platform.release) == "deb":
         source += f" ({row.source_version})"
     source = (row.agent_source or "").strip() or ("" if source == name else source)
     return PackageCase(

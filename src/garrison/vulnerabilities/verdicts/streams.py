@@ -14,29 +14,33 @@ from garrison.vulnerabilities.feeds.model import AdvisoryStatement, is_module_bu
 from garrison.vulnerabilities.verdicts.subject import InstalledPackage
 
 
-def _segments(version: str) -> list[str]:
+def _split_version(version: str) -> list[str]:
     return re.findall(r"[0-9]+|[a-z]+", version.rpartition(":")[2])
 
 
 def _is_named_after(stream: str, version: str) -> bool:
-    name = _segments(stream)
-    return bool(name) and _segments(version)[: len(name)] == name
+    name = _split_version(stream)
+    return bool(name) and _split_version(version)[: len(name)] == name
 
 
 class StreamGuide:
     """The streams that the statements about one package know."""
 
     def __init__(self, statements: Sequence[AdvisoryStatement]) -> None:
-        self._builds = {(each.stream, each.fixed) for each in statements if each.fixed and ":" in each.stream}
+        self._builds = {
+            (statement.stream, statement.fixed)
+            for statement in statements
+            if statement.fixed and ":" in statement.stream
+        }
         self._rolling = {stream for stream, fixed in self._builds if not _is_named_after(stream, fixed)}
-        self._has_plain_builds = any(each.fixed and not each.stream for each in statements)
+        self._has_plain_builds = any(statement.fixed and not statement.stream for statement in statements)
         self._known: dict[str, set[str]] = {}
 
-    def _streams_of(self, version: str) -> set[str]:
+    def _find_nearest_streams(self, version: str) -> set[str]:
         if version not in self._known:
-            own = _segments(version)
+            own = _split_version(version)
             likeness = [
-                (sum(takewhile(bool, map(str.__eq__, own, _segments(fixed)))), stream)
+                (sum(takewhile(bool, map(str.__eq__, own, _split_version(fixed)))), stream)
                 for stream, fixed in self._builds
                 if stream in self._rolling or _is_named_after(stream, version)
             ]
@@ -49,19 +53,25 @@ class StreamGuide:
     ) -> list[AdvisoryStatement]:
         """Return the statements that speak of the package's stream, or of no stream if it has none."""
         if not is_module_build(package.version):
-            return [each for each in statements if not each.stream]
-        modular = [each for each in statements if each.stream]
+            return [statement for statement in statements if not statement.stream]
+        modular = [statement for statement in statements if statement.stream]
         if not modular:  # Red Hat may omit the stream of a package that exists only as a module
             return [] if self._has_plain_builds else list(statements)
         return (
-            [each for each in modular if each.stream == package.stream]
-            or [each for each in modular if self._is_nearest(each, package.version)]
-            or [each for each in modular if self._is_possible(each, package.name, package.version)]
+            [statement for statement in modular if statement.stream == package.stream]
+            or [statement for statement in modular if self._is_nearest(statement, package.version)]
+            or [
+                statement
+                for statement in modular
+                if self._is_possible(statement, package.name, package.version)
+            ]
         )
 
     def _is_nearest(self, statement: AdvisoryStatement, version: str) -> bool:
-        streams = self._streams_of(statement.fixed) if statement.stream == "?" else {statement.stream}
-        return bool(streams & self._streams_of(version))
+        streams = (
+            self._find_nearest_streams(statement.fixed) if statement.stream == "?" else {statement.stream}
+        )
+        return bool(streams & self._find_nearest_streams(version))
 
     def _is_possible(self, statement: AdvisoryStatement, name: str, version: str) -> bool:
         module = statement.stream.partition(":")[0].removesuffix("-devel")
@@ -69,8 +79,10 @@ class StreamGuide:
         has_one_stream = module[-1:].isdigit() and name.startswith(prefixes)  # such as python39
         if has_one_stream or _is_named_after(statement.stream, version):
             return True
-        if self._streams_of(version):
+        if self._find_nearest_streams(version):
             return False
         if statement.fixed:
-            return statement.stream == "?" and _segments(statement.fixed)[:2] == _segments(version)[:2]
+            return (
+                statement.stream == "?" and _split_version(statement.fixed)[:2] == _split_version(version)[:2]
+            )
         return not statement.stream.rpartition(":")[2][:1].isdigit()

@@ -6,7 +6,7 @@ import re
 from typing import NamedTuple
 
 from garrison.vulnerabilities.feeds.microsoft import WINDOWS, windows_release
-from garrison.vulnerabilities.feeds.model import format_of
+from garrison.vulnerabilities.feeds.model import release_package_format
 
 
 class InstalledPackage(NamedTuple):
@@ -51,7 +51,7 @@ _FOREIGN_MARK = re.compile(
 _RPM_VENDORS = {"redhat": "red hat", "almalinux": "almalinux|cloudlinux", "rocky": "rocky"}
 
 
-def release_of(distribution: str, version: str) -> str:
+def feed_release_name(distribution: str, version: str) -> str:
     """Return the feed's name for `ID` and `VERSION_ID` of os-release, such as `redhat:9` for `rhel` and `9.4`."""
     name = _ALIASES.get(distribution.lower(), distribution.lower())
     numbers = re.findall(r"[0-9]+", version)
@@ -66,9 +66,9 @@ def windows_platform(product: str, version: str) -> HostPlatform:
     return HostPlatform(windows_release(product, "".join(version.split(".")[2:3])))
 
 
-def subject_of(release: str, package: InstalledPackage) -> JudgedSubject:
+def make_subject(release: str, package: InstalledPackage) -> JudgedSubject:
     """Return the subject of a package. A Debian backport belongs to the release that it was rebuilt from."""
-    package_format = format_of(release)
+    package_format = release_package_format(release)
     if package_format == "win":
         return JudgedSubject(release, WINDOWS, package.version)
     named = _SOURCE.match(package.source)
@@ -86,14 +86,14 @@ def subject_of(release: str, package: InstalledPackage) -> JudgedSubject:
     return JudgedSubject(release, source, version)
 
 
-def foreign_mark(subject: JudgedSubject, vendor: str) -> str:
+def find_third_party_marker(subject: JudgedSubject, vendor: str) -> str:
     """Return the vendor or the word in the version that shows another vendor's build, or an empty text.
 
     The vendor of a deb is its maintainer, who may have any address, so it tells nothing.
     """
-    if found := _FOREIGN_MARK.search(subject.version):
-        return found[0]
-    package_format = format_of(subject.release)
+    if match := _FOREIGN_MARK.search(subject.version):
+        return match[0]
+    package_format = release_package_format(subject.release)
     if package_format == "deb" and "-" in subject.version:
         words = re.findall(r"[a-z]{2,}", subject.version.rpartition("-")[2].lower())
         return next((word for word in words if not _OWN_WORDS.fullmatch(word)), "")
@@ -103,9 +103,9 @@ def foreign_mark(subject: JudgedSubject, vendor: str) -> str:
 
 def is_kernel_package(subject: JudgedSubject, name: str) -> bool:
     """Return whether the package is built from a kernel's source, so that it shares the kernel's records."""
-    if format_of(subject.release) == "rpm":
+    if release_package_format(subject.release) == "rpm":
         return bool(_RPM_KERNEL.fullmatch(name))
-    if format_of(subject.release) != "deb" or "firmware" in subject.source:
+    if release_package_format(subject.release) != "deb" or "firmware" in subject.source:
         return False
     is_flavor = subject.source.startswith("linux-") and re.match(r"\d+\.\d+\.\d+[-.]\d+[.~]", subject.version)
     return subject.source == "linux" or bool(is_flavor)
@@ -115,7 +115,7 @@ def idle_kernel_reason(platform: HostPlatform, package: InstalledPackage) -> str
     """Return why a kernel package is not the running kernel. Return an empty text if it is, or if none is known."""
     if not platform.kernel:
         return ""
-    if format_of(platform.release) == "deb":
+    if release_package_format(platform.release) == "deb":
         image = re.fullmatch(
             r"linux-(?:image|binary)-(?:unsigned-)?(\d+\.\d+\..+?)(?:-unsigned)?", package.name
         )

@@ -38,29 +38,39 @@ def no_data_verdict(package: object, why: str, statement: AdvisoryStatement | No
     return PackageVerdict("no data", f"{package} cannot be judged: {why}.", statement)
 
 
-def weigh(statements: Sequence[AdvisoryStatement], installed: ComparedVersion) -> PackageVerdict:
+def decide_verdict(statements: Sequence[AdvisoryStatement], installed: ComparedVersion) -> PackageVerdict:
     """Return the verdict. All statements must be about one CVE and about the stream of the installed version."""
-    statements = _of_branch(statements, installed)
-    statements = [each for each in statements if not each.is_fallback] or statements
-    states = {each.state: each for each in statements}
+    statements = _filter_by_branch(statements, installed)
+    statements = [statement for statement in statements if not statement.is_fallback] or statements
+    states = {statement.state: statement for statement in statements}
     if "fixed" in states:
-        fixes = [each for each in statements if each.state == "fixed"]
-        verdict = _against_fixes([each for each in fixes if not each.is_upper_bound] or fixes, installed)
+        fixes = [statement for statement in statements if statement.state == "fixed"]
+        verdict = _compare_with_fixes(
+            [statement for statement in fixes if not statement.is_upper_bound] or fixes, installed
+        )
         if verdict.verdict == "affected" and (fix := verdict.statement) and fix.is_upper_bound:
             if "open" not in states or "esm" in installed.version:
                 return no_data_verdict(
                     installed, f"record {fix.record} names the newest build, not the fix", fix
                 )
-    elif (said := states.get("open")) and not _is_untriaged(said, statements):
-        verdict = PackageVerdict("affected", f"{installed} is affected and has no fix{_noted(said)}.", said)
-    elif said := states.get("not affected"):
+    elif (deciding_statement := states.get("open")) and not _is_untriaged(deciding_statement, statements):
+        verdict = PackageVerdict(
+            "affected",
+            f"{installed} is affected and has no fix{_format_note(deciding_statement)}.",
+            deciding_statement,
+        )
+    elif deciding_statement := states.get("not affected"):
         return PackageVerdict(
             "not affected",
-            f"The distribution says that {installed.name} is not affected{_noted(said)}.",
-            said,
+            f"The distribution says that {installed.name} is not affected{_format_note(deciding_statement)}.",
+            deciding_statement,
         )
-    elif said := states.get("unknown"):
-        return no_data_verdict(installed, f"record {said.record} gives no verdict{_noted(said)}", said)
+    elif deciding_statement := states.get("unknown"):
+        return no_data_verdict(
+            installed,
+            f"record {deciding_statement.record} gives no verdict{_format_note(deciding_statement)}",
+            deciding_statement,
+        )
     else:
         return no_data_verdict(installed, "the records speak only of other module streams or update channels")
     if verdict.verdict == "affected" and verdict.statement and (denial := states.get("not affected")):
@@ -72,45 +82,58 @@ def weigh(statements: Sequence[AdvisoryStatement], installed: ComparedVersion) -
 
 def _is_untriaged(said: AdvisoryStatement, statements: Sequence[AdvisoryStatement]) -> bool:
     """OSV cannot say "under investigation", so this word of a VEX record overrides an open range."""
-    return any(each.note == "under investigation" and each.branch == said.branch for each in statements)
+    return any(
+        statement.note == "under investigation" and statement.branch == said.branch
+        for statement in statements
+    )
 
 
-def _noted(statement: AdvisoryStatement) -> str:
+def _format_note(statement: AdvisoryStatement) -> str:
     return f" ({statement.note})" if statement.note else ""
 
 
-def _minor_of(version: str) -> str:
-    found = _MINOR.search(version)
-    return ".".join(filter(None, found.groups())) if found else ""
+def _parse_minor_release(version: str) -> str:
+    match = _MINOR.search(version)
+    return ".".join(filter(None, match.groups())) if match else ""
 
 
-def _of_branch(
+def _filter_by_branch(
     statements: Sequence[AdvisoryStatement], installed: ComparedVersion
 ) -> Sequence[AdvisoryStatement]:
     """Return the statements of the update channels that the installed build can come from."""
-    if not any(each.branch for each in statements):
+    if not any(statement.branch for statement in statements):
         return statements
-    main = [each for each in statements if not each.branch]
+    main = [statement for statement in statements if not statement.branch]
     if installed.package_format == "rpm":
-        if named := [each for each in statements if each.key == installed.key]:
+        if named := [statement for statement in statements if statement.key == installed.key]:
             return named  # a module of 8.6 may hold a build of 8.5
-        own = "cloud" if ".cloud" in installed.version else _minor_of(installed.version)
-        minor = [each for each in statements if each.branch and each.branch == own]
-        if all(each.state == "not affected" for each in main) and any(each.fixed for each in minor):
+        own = "cloud" if ".cloud" in installed.version else _parse_minor_release(installed.version)
+        minor = [statement for statement in statements if statement.branch and statement.branch == own]
+        if all(statement.state == "not affected" for statement in main) and any(
+            statement.fixed for statement in minor
+        ):
             return minor  # the main channel speaks of the newest minor release
         # The build may also come from the main channel, so only an installed fix of the minor release counts here.
-        return [each for each in minor if each.fixed and each.key <= installed.key] or main or minor
-    if "fips" in str(installed).lower() and (fips := [each for each in statements if each.branch == "fips"]):
+        return (
+            [statement for statement in minor if statement.fixed and statement.key <= installed.key]
+            or main
+            or minor
+        )
+    if "fips" in str(installed).lower() and (
+        fips := [statement for statement in statements if statement.branch == "fips"]
+    ):
         return fips
-    pro = [each for each in statements if each.branch == "pro"]
-    is_settled = any(each.state in ("fixed", "not affected") and not each.is_fallback for each in main)
-    is_pro_build = "esm" in installed.version or any(each.key == installed.key for each in pro)
+    pro = [statement for statement in statements if statement.branch == "pro"]
+    is_settled = any(
+        statement.state in ("fixed", "not affected") and not statement.is_fallback for statement in main
+    )
+    is_pro_build = "esm" in installed.version or any(statement.key == installed.key for statement in pro)
     return main if is_settled and not is_pro_build else main + pro
 
 
-def _against_fixes(fixes: list[AdvisoryStatement], installed: ComparedVersion) -> PackageVerdict:
-    fixes.sort(key=lambda each: each.key)
-    reached = [each for each in fixes if each.key <= installed.key]
+def _compare_with_fixes(fixes: list[AdvisoryStatement], installed: ComparedVersion) -> PackageVerdict:
+    fixes.sort(key=lambda statement: statement.key)
+    reached = [statement for statement in fixes if statement.key <= installed.key]
     missing = fixes[len(reached) :]
     for fix in reversed(reached):
         if fix.key == installed.key:
@@ -138,8 +161,10 @@ def _is_inherited(
     """
     if installed.package_format == "win":
         return False
-    is_rebuilt = all(each.record == fix.record for each in higher)
-    if is_rebuilt or _minor_of(fix.fixed) in ("", _minor_of(installed.version)):
+    is_rebuilt = all(statement.record == fix.record for statement in higher)
+    if is_rebuilt or _parse_minor_release(fix.fixed) in ("", _parse_minor_release(installed.version)):
         return True
-    lower, *others = (int(_minor_of(each.fixed).partition(".")[2] or 0) for each in (fix, *higher))
+    lower, *others = (
+        int(_parse_minor_release(statement.fixed).partition(".")[2] or 0) for statement in (fix, *higher)
+    )
     return min(others) > lower + 1

@@ -10,10 +10,10 @@ from garrison.console.visit import Visit
 
 def routes() -> list[PageRoute]:
     """`/account`."""
-    return [page_route("GET /account", account), page_route("POST /account/password", password)]
+    return [page_route("GET /account", show_account), page_route("POST /account/password", change_password)]
 
 
-async def account(visit: Visit) -> Page:
+async def show_account(visit: Visit) -> Page:
     """Show the user with roles and rights."""
     me = await visit.get("/security/users/me")
     return Page(
@@ -22,7 +22,7 @@ async def account(visit: Visit) -> Page:
     )
 
 
-async def password(visit: Visit) -> Redirect:
+async def change_password(visit: Visit) -> Redirect:
     """Change the password. This ends all tokens of the user, also that of this session."""
     new, again = visit.form.raw("new"), visit.form.raw("again")
     if new != again:

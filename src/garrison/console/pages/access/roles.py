@@ -10,11 +10,11 @@ from typing import Any
 
 import orjson
 
-from garrison.console.choices import names
+from garrison.console.choices import fetch_names
 from garrison.console.page import Page, PageRoute, Redirect, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.session import message
-from garrison.console.visit import WHOLE_LIST, Visit, digest
+from garrison.console.visit import WHOLE_LIST, Visit, content_digest
 
 FIRST_CUSTOM_ID = 100
 """Users, roles and policies with smaller ids are built in."""
@@ -23,22 +23,22 @@ FIRST_CUSTOM_ID = 100
 def routes() -> list[PageRoute]:
     """Return the routes of `/roles`."""
     return [
-        page_route("GET /roles", roles),
-        page_route("POST /roles", create),
-        page_route("GET /roles/{id}", role),
-        page_route("POST /roles/{id}/grant", grant),
-        page_route("POST /roles/{id}/revoke", revoke),
-        page_route("POST /roles/{id}/delete", delete),
+        page_route("GET /roles", list_roles),
+        page_route("POST /roles", create_role),
+        page_route("GET /roles/{id}", show_role),
+        page_route("POST /roles/{id}/grant", grant_actions),
+        page_route("POST /roles/{id}/revoke", revoke_policy),
+        page_route("POST /roles/{id}/delete", delete_role),
     ]
 
 
-async def by_id(visit: Visit, kind: str) -> dict[int, Any]:
+async def fetch_by_id(visit: Visit, kind: str) -> dict[int, Any]:
     """Return the `users`, `roles` or `policies` that the user may see."""
-    found = await visit.get(f"/security/{kind}", limit=WHOLE_LIST)
-    return {each["id"]: each for each in found["affected_items"]}
+    response = await visit.get(f"/security/{kind}", limit=WHOLE_LIST)
+    return {entry["id"]: entry for entry in response["affected_items"]}
 
 
-def path_id(visit: Visit) -> int:
+def parse_path_id(visit: Visit) -> int:
     """Return the id in the page's path. Other texts raise `ApiFault` 404, because the API also takes `all`."""
     text = visit.parts["id"]
     if not (text.isascii() and text.isdigit() and len(text) < 10):
@@ -46,59 +46,64 @@ def path_id(visit: Visit) -> int:
     return int(text)
 
 
-async def roles(visit: Visit) -> Page:
+async def list_roles(visit: Visit) -> Page:
     """Show the roles with their users."""
-    found = {kind: await by_id(visit, kind) for kind in ("users", "roles")}
-    return Page("access/roles.html", {**found, "first_custom": FIRST_CUSTOM_ID})
+    entries_by_kind = {kind: await fetch_by_id(visit, kind) for kind in ("users", "roles")}
+    return Page("access/roles.html", {**entries_by_kind, "first_custom": FIRST_CUSTOM_ID})
 
 
-async def role(visit: Visit) -> Page:
+async def show_role(visit: Visit) -> Page:
     """Show the policies of a role in the order in which they apply."""
-    found = (await by_id(visit, "roles")).get(path_id(visit))
-    if found is None:
+    role_entry = (await fetch_by_id(visit, "roles")).get(parse_path_id(visit))
+    if role_entry is None:
         raise ApiFault(404, "the role does not exist")
-    policies = await by_id(visit, "policies")
+    policies = await fetch_by_id(visit, "policies")
     return Page(
         "access/role.html",
         {
-            "role": found,
-            "is_custom": found["id"] >= FIRST_CUSTOM_ID,
-            "policies": [policies[each] for each in found["policies"] if each in policies],
+            "role": role_entry,
+            "is_custom": role_entry["id"] >= FIRST_CUSTOM_ID,
+            "policies": [
+                policies[policy_id] for policy_id in role_entry["policies"] if policy_id in policies
+            ],
             "actions": await visit.get("/security/actions"),
-            "groups": await names(visit, "/groups"),
+            "groups": await fetch_names(visit, "/groups"),
         },
     )
 
 
-async def create(visit: Visit) -> Redirect:
+async def create_role(visit: Visit) -> Redirect:
     """Create a role without rights, and open its page."""
     answer = await visit.do("POST", "/security/roles", {"name": visit.form["name"]})
     return Redirect(f"/roles/{answer['data']['affected_items'][0]['id']}")
 
 
-async def grant(visit: Visit) -> Redirect:
+async def grant_actions(visit: Visit) -> Redirect:
     """Allow or deny the chosen actions. An existing policy with the same content is used again."""
-    number, form = path_id(visit), visit.form
-    wanted = policies_for(
+    number, form = parse_path_id(visit), visit.form
+    wanted = build_policies(
         form.all("action"), await visit.get("/security/actions"), form["group"], form["effect"]
     )
     if not wanted:
         raise ApiFault(400, "choose at least one action")
-    known = {_content(each["policy"]): each for each in (await by_id(visit, "policies")).values()}
+    known = {
+        _policy_content_key(existing_policy["policy"]): existing_policy
+        for existing_policy in (await fetch_by_id(visit, "policies")).values()
+    }
     for policy in wanted:
-        found = known.get(_content(policy))
-        if found is None:
-            body = {"name": f"console_{digest(_content(policy))[:12]}", "policy": policy}
-            found = (await visit.do("POST", "/security/policies", body))["data"]["affected_items"][0]
+        stored_policy = known.get(_policy_content_key(policy))
+        if stored_policy is None:
+            body = {"name": f"console_{content_digest(_policy_content_key(policy))[:12]}", "policy": policy}
+            stored_policy = (await visit.do("POST", "/security/policies", body))["data"]["affected_items"][0]
         path = f"/security/roles/{number}/policies"
-        if number in found["roles"]:  # move it to the end, because the last policy wins
-            await visit.do("DELETE", path, policy_ids=found["id"])
-        await visit.do("POST", path, policy_ids=found["id"])
+        if number in stored_policy["roles"]:  # move it to the end, because the last policy wins
+            await visit.do("DELETE", path, policy_ids=stored_policy["id"])
+        await visit.do("POST", path, policy_ids=stored_policy["id"])
     visit.notify(message("The rights of the role were changed."))
     return Redirect(f"/roles/{number}")
 
 
-def policies_for(
+def build_policies(
     chosen: Iterable[str], actions: Mapping[str, Any], group: str, effect: str
 ) -> list[dict[str, Any]]:
     """Return one policy for each set of resources. A `group` limits the actions on agents and on groups.
@@ -114,18 +119,18 @@ def policies_for(
             raise ApiFault(400, f"a group cannot limit {action}: add this action without a group")
         by_resources.setdefault(limited or tuple(f"{kind}:*" for kind in kinds), []).append(action)
     return [
-        {"actions": found, "resources": resources, "effect": effect}
-        for resources, found in by_resources.items()
+        {"actions": resource_actions, "resources": resources, "effect": effect}
+        for resources, resource_actions in by_resources.items()
     ]
 
 
-def _content(policy: Mapping[str, Any]) -> bytes:
+def _policy_content_key(policy: Mapping[str, Any]) -> bytes:
     return orjson.dumps([sorted(policy["actions"]), sorted(policy["resources"]), policy["effect"]])
 
 
-async def revoke(visit: Visit) -> Redirect:
+async def revoke_policy(visit: Visit) -> Redirect:
     """Take one policy from the role."""
-    number = path_id(visit)
+    number = parse_path_id(visit)
     await visit.do(
         "DELETE", f"/security/roles/{number}/policies", policy_ids=visit.form.whole("policy", 0, 10**9)
     )
@@ -133,8 +138,8 @@ async def revoke(visit: Visit) -> Redirect:
     return Redirect(f"/roles/{number}")
 
 
-async def delete(visit: Visit) -> Redirect:
+async def delete_role(visit: Visit) -> Redirect:
     """Delete the role."""
-    await visit.do("DELETE", "/security/roles", role_ids=path_id(visit))
+    await visit.do("DELETE", "/security/roles", role_ids=parse_path_id(visit))
     visit.notify(message("The role was deleted."))
     return Redirect("/roles")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from garrison.console.page import Page, PageRoute, Redirect, page_route
-from garrison.console.pages.access.roles import FIRST_CUSTOM_ID, by_id, path_id
+from garrison.console.pages.access.roles import FIRST_CUSTOM_ID, fetch_by_id, parse_path_id
 from garrison.console.ports import ApiFault
 from garrison.console.session import message
 from garrison.console.visit import Visit
@@ -12,21 +12,21 @@ from garrison.console.visit import Visit
 def routes() -> list[PageRoute]:
     """Return the routes of `/users`."""
     return [
-        page_route("GET /users", users),
-        page_route("POST /users", create),
+        page_route("GET /users", list_users),
+        page_route("POST /users", create_user),
         page_route("POST /users/{id}/roles", set_roles),
         page_route("POST /users/{id}/password", set_password),
-        page_route("POST /users/{id}/delete", delete),
+        page_route("POST /users/{id}/delete", delete_user),
     ]
 
 
-async def users(visit: Visit) -> Page:
+async def list_users(visit: Visit) -> Page:
     """Show the users with their roles."""
-    found = {kind: await by_id(visit, kind) for kind in ("users", "roles")}
-    return Page("access/users.html", {**found, "first_custom": FIRST_CUSTOM_ID})
+    entries_by_kind = {kind: await fetch_by_id(visit, kind) for kind in ("users", "roles")}
+    return Page("access/users.html", {**entries_by_kind, "first_custom": FIRST_CUSTOM_ID})
 
 
-async def create(visit: Visit) -> Redirect:
+async def create_user(visit: Visit) -> Redirect:
     """Create a user with a role. The user stays if the API refuses the role."""
     body = {"username": visit.form["name"], "password": _confirmed_password(visit)}
     user = (await visit.do("POST", "/security/users", body))["data"]["affected_items"][0]
@@ -41,21 +41,21 @@ async def set_roles(visit: Visit) -> Redirect:
     wanted, shown = set(visit.form.all("role")), set(visit.form.all("shown"))
     for method, roles in (("POST", wanted - shown), ("DELETE", shown - wanted)):
         for role in sorted(roles):
-            await visit.do(method, f"/security/users/{path_id(visit)}/roles", role_ids=role)
+            await visit.do(method, f"/security/users/{parse_path_id(visit)}/roles", role_ids=role)
     visit.notify(message("The roles were saved."))
     return Redirect("/users")
 
 
 async def set_password(visit: Visit) -> Redirect:
     """Give the user a new password."""
-    await visit.do("PUT", f"/security/users/{path_id(visit)}", {"password": _confirmed_password(visit)})
+    await visit.do("PUT", f"/security/users/{parse_path_id(visit)}", {"password": _confirmed_password(visit)})
     visit.notify(message("The password was changed. The user must log in again."))
     return Redirect("/users")
 
 
-async def delete(visit: Visit) -> Redirect:
+async def delete_user(visit: Visit) -> Redirect:
     """Delete the user."""
-    await visit.do("DELETE", "/security/users", user_ids=path_id(visit))
+    await visit.do("DELETE", "/security/users", user_ids=parse_path_id(visit))
     visit.notify(message("The user was deleted."))
     return Redirect("/users")
 

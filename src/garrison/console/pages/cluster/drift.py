@@ -3,45 +3,48 @@
 from __future__ import annotations
 
 from garrison.console.page import Page, PageRoute, page_route
-from garrison.console.visit import Visit, path_part
+from garrison.console.visit import Visit, quote_path_segment
 
 
 def routes() -> list[PageRoute]:
     """Return the routes of `/drift`."""
     return [
-        page_route("GET /drift", drift),
-        page_route("GET /drift/file", file),
-        page_route("GET /drift/version/{number}", version),
+        page_route("GET /drift", show_drift),
+        page_route("GET /drift/file", show_file_diff),
+        page_route("GET /drift/version/{number}", show_version_diff),
     ]
 
 
-async def drift(visit: Visit) -> Page:
+async def show_drift(visit: Visit) -> Page:
     """Show unwanted differences, and allowed ones on request."""
     shows_all = visit.query["all"] == "yes"
-    found = await visit.get("/x/v1/drift", all=shows_all)
-    both = [*found["settings"], *found["files"]]
+    report = await visit.get("/x/v1/drift", all=shows_all)
+    both = [*report["settings"], *report["files"]]
     return Page(
         "cluster/drift.html",
         {
-            "found": found,
+            "found": report,
             "shows_all": shows_all,
-            "settings": [each for each in found["settings"] if not each["may"]],
-            "files": [each for each in found["files"] if not each["may"]],
-            "may": [each for each in both if each["may"]],
+            "settings": [difference for difference in report["settings"] if not difference["may"]],
+            "files": [difference for difference in report["files"] if not difference["may"]],
+            "may": [difference for difference in both if difference["may"]],
             "versions": await visit.try_get("/x/v1/config/versions", limit=20),
         },
     )
 
 
-async def file(visit: Visit) -> Page:
+async def show_file_diff(visit: Visit) -> Page:
     """Show the difference of one file on a node."""
-    found = await visit.get("/x/v1/drift/diff", node=visit.query["node"], file=visit.query["file"])
+    file_diff = await visit.get("/x/v1/drift/diff", node=visit.query["node"], file=visit.query["file"])
     return Page(
-        "cluster/drift_file.html", {"title": f"{found['node']}: {found['file']}", "diff": found["diff"]}
+        "cluster/drift_file.html",
+        {"title": f"{file_diff['node']}: {file_diff['file']}", "diff": file_diff["diff"]},
     )
 
 
-async def version(visit: Visit) -> Page:
+async def show_version_diff(visit: Visit) -> Page:
     """Show the changes of one version of the pushed configuration."""
-    found = await visit.get(f"/x/v1/config/versions/{path_part(visit.parts['number'])}/diff")
-    return Page("cluster/drift_file.html", {"title": f"#{found['version']}", "diff": found["diff"]})
+    version_diff = await visit.get(f"/x/v1/config/versions/{quote_path_segment(visit.parts['number'])}/diff")
+    return Page(
+        "cluster/drift_file.html", {"title": f"#{version_diff['version']}", "diff": version_diff["diff"]}
+    )

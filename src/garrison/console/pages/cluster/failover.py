@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from garrison.console.page import Page, PageRoute, Redirect, page_route
 from garrison.console.session import message
-from garrison.console.terms import spans
+from garrison.console.terms import build_term_spans
 from garrison.console.visit import Visit
 
 HOURS = {"1": 1, "24": 24, "168": 168}
@@ -13,27 +13,27 @@ HOURS = {"1": 1, "24": 24, "168": 168}
 def routes() -> list[PageRoute]:
     """Return the routes of `/failover`."""
     return [
-        page_route("GET /failover", failover),
+        page_route("GET /failover", show_failover),
         page_route("POST /failover/step-down", step_down),
         page_route("POST /failover/rebalance", rebalance),
     ]
 
 
-async def failover(visit: Visit) -> Page:
+async def show_failover(visit: Visit) -> Page:
     """Show the masters over time, and the balance of the nodes."""
     hours = HOURS.get(visit.query["hours"], 1)
-    found = await visit.get("/x/v1/failover")
+    report = await visit.get("/x/v1/failover")
     end = visit.at.timestamp()
     history = await visit.try_get("/x/v1/history", minutes=min(1440, hours * 60))
     return Page(
         "cluster/failover.html",
         {
-            "found": found,
+            "found": report,
             "hours": hours,
             "choices": HOURS.values(),
             "begin": end - hours * 3600,
             "end": end,
-            "rows": spans(found["terms"] or [], end - hours * 3600, end),
+            "rows": build_term_spans(report["terms"] or [], end - hours * 3600, end),
             "history": history,
             "agents": {name: values["agents"] for name, values in sorted(history.value["nodes"].items())}
             if history.value

@@ -12,18 +12,18 @@ MAX_KEPT = 1_000
 
 def routes() -> list[PageRoute]:
     """Return the route of `/journal`."""
-    return [page_route("GET /journal", journal)]
+    return [page_route("GET /journal", show_journal)]
 
 
-async def journal(visit: Visit) -> Page:
+async def show_journal(visit: Visit) -> Page:
     """Show the changes, the newest first, filtered by a text."""
     offset, search = visit.query.whole("offset", 0, 10**6), visit.query["search"]
-    found = await visit.get("/x/v1/journal", limit=ROWS, offset=offset, search=search)
+    response = await visit.get("/x/v1/journal", limit=ROWS, offset=offset, search=search)
     return Page(
         "cluster/journal.html",
         {
-            "rows": found["affected_items"],
-            "total": found["total_affected_items"],
+            "rows": response["affected_items"],
+            "total": response["total_affected_items"],
             "query": visit.query,
             "offset": offset,
             "limit": ROWS,

@@ -7,7 +7,7 @@ from typing import Any
 from garrison.console.page import Page, PageRoute, Redirect, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.session import message
-from garrison.console.visit import Visit, path_part
+from garrison.console.visit import Visit, quote_path_segment
 
 LEVELS = ("error", "warning", "info", "debug")
 LINES = 100
@@ -16,31 +16,38 @@ LINES = 100
 def routes() -> list[PageRoute]:
     """Return the routes of `/nodes`."""
     return [
-        page_route("GET /nodes", nodes),
-        page_route("GET /nodes/{name}", node),
-        page_route("POST /nodes/{name}/{act}", act),
+        page_route("GET /nodes", list_nodes),
+        page_route("GET /nodes/{name}", show_node),
+        page_route("POST /nodes/{name}/{act}", run_node_action),
     ]
 
 
-async def nodes(visit: Visit) -> Page:
+async def list_nodes(visit: Visit) -> Page:
     """Show all nodes with their load, and the engine's members."""
     return Page("cluster/nodes.html", {"cluster": await visit.get("/x/v1/topology")})
 
 
-async def node(visit: Visit) -> Page:
+async def show_node(visit: Visit) -> Page:
     """Show one node, also if it is down. An engine member that never joined has only an address."""
     name, level, search = visit.parts["name"], visit.query["level"], visit.query["search"]
     cluster = await visit.get("/x/v1/topology")
-    found = next((each for each in cluster["view"]["nodes"] if each["name"] == name), None)
-    member = next(
-        (each for each in cluster["view"]["members"] if name in (each["node"], each["address"])), None
+    node_view = next(
+        (listed_node for listed_node in cluster["view"]["nodes"] if listed_node["name"] == name), None
     )
-    if found is None and member is None:
+    member = next(
+        (
+            listed_member
+            for listed_member in cluster["view"]["members"]
+            if name in (listed_member["node"], listed_member["address"])
+        ),
+        None,
+    )
+    if node_view is None and member is None:
         raise ApiFault(404, f"no node '{name}' belongs to this cluster")
     history = await visit.try_get("/x/v1/history", minutes=60)
     own = history.value["nodes"].get(name) if history.value else None
     logs = await visit.try_get(
-        f"/cluster/{path_part(name)}/logs",
+        f"/cluster/{quote_path_segment(name)}/logs",
         limit=LINES,
         search=search,
         level=level if level in LEVELS else None,
@@ -49,12 +56,14 @@ async def node(visit: Visit) -> Page:
         "cluster/node.html",
         {
             "name": name,
-            "node": found,
+            "node": node_view,
             "cluster": cluster,
-            "problems": [each for each in cluster["problems"] if each["node"] == name],
+            "problems": [problem for problem in cluster["problems"] if problem["node"] == name],
             "member": member,
             "history": history,
-            "rates": {key: _by_second(own, key, history.value["step_s"]) for key in ("events", "alerts")}
+            "rates": {
+                key: _to_rate_per_second(own, key, history.value["step_s"]) for key in ("events", "alerts")
+            }
             if own
             else None,
             "agents": own["agents"] if own else None,
@@ -67,30 +76,36 @@ async def node(visit: Visit) -> Page:
     )
 
 
-def _by_second(own: dict[str, Any], key: str, step_s: float) -> list[float | None]:
+def _to_rate_per_second(own: dict[str, Any], key: str, step_s: float) -> list[float | None]:
     return [None if value is None else value / step_s for value in own[key]]
 
 
-async def act(visit: Visit) -> Redirect:
+async def run_node_action(visit: Visit) -> Redirect:
     """Carry out an action: drain, undrain, promote, restart, reload or test-output."""
     name, what = visit.parts["name"], visit.parts["act"]
     back = (
-        visit.form["back"] if visit.form["back"] in ("/nodes", "/failover") else f"/nodes/{path_part(name)}"
+        visit.form["back"]
+        if visit.form["back"] in ("/nodes", "/failover")
+        else f"/nodes/{quote_path_segment(name)}"
     )
     if what == "drain":
-        await visit.do("PUT", f"/x/v1/nodes/{path_part(name)}/drain", force=bool(visit.form["force"]))
+        await visit.do(
+            "PUT", f"/x/v1/nodes/{quote_path_segment(name)}/drain", force=bool(visit.form["force"])
+        )
         visit.notify(message("%(node)s moves its agents to other nodes in small batches.", node=name))
     elif what == "undrain":
-        await visit.do("PUT", f"/x/v1/nodes/{path_part(name)}/undrain")
+        await visit.do("PUT", f"/x/v1/nodes/{quote_path_segment(name)}/undrain")
         visit.notify(message("%(node)s accepts agents again.", node=name))
     elif what == "promote":
-        answer = await visit.do("PUT", f"/x/v1/nodes/{path_part(name)}/promote")
+        answer = await visit.do("PUT", f"/x/v1/nodes/{quote_path_segment(name)}/promote")
         visit.notify(message("%(node)s is now the master.", node=answer["data"]["master"]))
     elif what == "restart":
         await visit.do("PUT", "/cluster/restart", nodes_list=name)
         visit.notify(message("%(node)s is restarting. Its agents connect to other nodes.", node=name))
     elif what == "test-output":
-        await visit.do("PUT", f"/x/v1/nodes/{path_part(name)}/test-output", output=visit.form["output"])
+        await visit.do(
+            "PUT", f"/x/v1/nodes/{quote_path_segment(name)}/test-output", output=visit.form["output"]
+        )
         visit.notify(message("%(output)s delivered the test alert.", output=visit.form["output"]))
     elif what == "reload":
         await visit.do("PUT", "/cluster/analysisd/reload", nodes_list=name)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from garrison.console.page import Page, PageRoute, page_route
-from garrison.console.pages.hosts.host import HOSTS, rows_of, with_utc_times
+from garrison.console.pages.hosts.host import HOSTS, parse_paging, with_utc_times
 from garrison.console.pages.hosts.kinds import KINDS
 from garrison.console.visit import Visit
 
@@ -13,12 +13,12 @@ VARIANTS = 10
 
 def routes() -> list[PageRoute]:
     """Return the route of `/hosts`."""
-    return [page_route("GET /hosts", with_utc_times(fleet))]
+    return [page_route("GET /hosts", with_utc_times(search_hosts))]
 
 
-async def fleet(visit: Visit) -> Page:
+async def search_hosts(visit: Visit) -> Page:
     """Show the matching hosts below the variants of the match, or all values of a kind."""
-    query, rows = visit.query, rows_of(visit)
+    query, rows = visit.query, parse_paging(visit)
     name = query["kind"] if query["kind"] in SEARCHED else SEARCHED[0]
     kind, order = KINDS[name], "common" if query["order"] == "common" else "rare"
     wanted = {
@@ -30,12 +30,13 @@ async def fleet(visit: Visit) -> Page:
     by = [kind.key, kind.variant] if query["match"] and kind.variant else [kind.key]
     counting = {**wanted, "by": by, "order": order}
     if query["match"]:
-        values, found = await visit.try_get_all(
+        values, matching_hosts = await visit.try_get_all(
             (f"{HOSTS}/values", {**counting, "limit": VARIANTS}), (HOSTS, {**wanted, **rows})
         )
     else:
-        values, found = await visit.try_get(f"{HOSTS}/values", **counting, **rows), None
+        values, matching_hosts = await visit.try_get(f"{HOSTS}/values", **counting, **rows), None
     shown = {"query": query, "as_of": query["as_of"], "kinds": KINDS, "choices": SEARCHED, "kind": name}
     return Page(
-        "hosts/fleet.html", {**shown, **rows, "by": by, "order": order, "counted": values, "found": found}
+        "hosts/fleet.html",
+        {**shown, **rows, "by": by, "order": order, "counted": values, "found": matching_hosts},
     )

@@ -1,6 +1,6 @@
 """One host, now or at an earlier moment: summary, items, timeline, and comparisons.
 
-A new tab needs a route whose handler returns `host_page`, and a line in `templates/hosts/host.html`.
+A new tab needs a route whose handler returns `render_host_page`, and a line in `templates/hosts/host.html`.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ from datetime import timedelta
 from functools import partial
 from typing import Any
 
-from garrison.console.choices import named_agent
-from garrison.console.languages import moment_of, utc_text
+from garrison.console.choices import find_agent_by_id_or_name
+from garrison.console.languages import to_datetime, to_utc_text
 from garrison.console.page import Handler, Outcome, Page, PageRoute, Redirect, page_route
-from garrison.console.pages.agent import agent_of
+from garrison.console.pages.agent import fetch_agent
 from garrison.console.pages.hosts.kinds import KINDS
 from garrison.console.ports import ApiFault
 from garrison.console.visit import PageData, Visit
@@ -29,9 +29,14 @@ AFTER_ALERT_S = 2
 def routes() -> list[PageRoute]:
     """Return the routes of `/hosts/{id}`."""
     tabs: dict[str, Handler] = {
-        f"/{kind.tab}": partial(items, kind.tab) for kind in KINDS.values() if kind.tab
+        f"/{kind.tab}": partial(show_items, kind.tab) for kind in KINDS.values() if kind.tab
     }
-    tabs |= {"": summary, "/timeline": timeline, "/compare": compare, "/moment": moment}
+    tabs |= {
+        "": show_summary,
+        "/timeline": show_timeline,
+        "/compare": show_comparison,
+        "/moment": show_point_in_time,
+    }
     return [page_route(f"GET /hosts/{{id}}{tab}", with_utc_times(handler)) for tab, handler in tabs.items()]
 
 
@@ -39,7 +44,7 @@ def with_utc_times(handler: Handler) -> Handler:
     """Return a handler that first redirects times of the reader's zone to UTC, so that others can use the address."""
 
     async def handle(visit: Visit) -> Outcome:
-        times = {name: utc_text(visit.query[name], visit.reader_locale.zone) for name in ("as_of", "from")}
+        times = {name: to_utc_text(visit.query[name], visit.reader_locale.zone) for name in ("as_of", "from")}
         changed = {name: text for name, text in times.items() if text and text != visit.query[name]}
         if changed:
             return Redirect(f"{visit.path}?{visit.query.with_changes(**changed)}")
@@ -48,35 +53,35 @@ def with_utc_times(handler: Handler) -> Handler:
     return handle
 
 
-def rows_of(visit: Visit) -> dict[str, int]:
+def parse_paging(visit: Visit) -> dict[str, int]:
     """Return `offset` and `limit` of the shown part of a list."""
     return {"offset": visit.query.whole("offset", 0, DEEPEST - ROWS), "limit": ROWS}
 
 
-async def host_page(visit: Visit, template: str, **values: Any) -> Page:
+async def render_host_page(visit: Visit, template: str, **values: Any) -> Page:
     """Return a tab of the host in the page's path. The template extends `hosts/host.html`."""
     shared = {
-        "agent": await agent_of(visit),
+        "agent": await fetch_agent(visit),
         "query": visit.query,
         "as_of": visit.query["as_of"],
         "kinds": KINDS,
     }
-    return Page(template, {**shared, **rows_of(visit), **values})
+    return Page(template, {**shared, **parse_paging(visit), **values})
 
 
-async def _ask(visit: Visit, path: str, **query: Any) -> PageData:
-    return await visit.try_get(f"{HOSTS}/{(await agent_of(visit))['id']}{path}", **query)
+async def _fetch_host_data(visit: Visit, path: str, **query: Any) -> PageData:
+    return await visit.try_get(f"{HOSTS}/{(await fetch_agent(visit))['id']}{path}", **query)
 
 
-async def summary(visit: Visit) -> Page:
+async def show_summary(visit: Visit) -> Page:
     """Show system, hardware, the number of items, scores, and the latest changes."""
     as_of = visit.query["as_of"]
-    found = await _ask(visit, "", as_of=as_of)
-    changes = await _ask(visit, "/changes", to=as_of, limit=RECENT_CHANGES)
-    return await host_page(visit, "hosts/summary.html", found=found, changes=changes)
+    host_summary = await _fetch_host_data(visit, "", as_of=as_of)
+    changes = await _fetch_host_data(visit, "/changes", to=as_of, limit=RECENT_CHANGES)
+    return await render_host_page(visit, "hosts/summary.html", found=host_summary, changes=changes)
 
 
-async def items(tab: str, visit: Visit) -> Page:
+async def show_items(tab: str, visit: Visit) -> Page:
     """Show the items of one kind of the tab. Failed checks come first."""
     query = visit.query
     choices = [name for name, kind in KINDS.items() if kind.tab == tab]
@@ -84,7 +89,7 @@ async def items(tab: str, visit: Visit) -> Page:
     conditions = [
         f"{name}={query[name]}" for name in ("policy_id", "result") if query[name] and kind == "checks"
     ]
-    found = await _ask(
+    response = await _fetch_host_data(
         visit,
         "/items",
         kind=kind,
@@ -93,41 +98,47 @@ async def items(tab: str, visit: Visit) -> Page:
         match=query["match"],
         q=";".join(conditions),
         sort=query["sort"] or ("result,id" if kind == "checks" else KINDS[kind].key),
-        **rows_of(visit),
+        **parse_paging(visit),
     )
-    return await host_page(
-        visit, "hosts/items.html", found=found, kind=kind, choices=choices, results=RESULTS
+    return await render_host_page(
+        visit, "hosts/items.html", found=response, kind=kind, choices=choices, results=RESULTS
     )
 
 
-async def timeline(visit: Visit) -> Page:
+async def show_timeline(visit: Visit) -> Page:
     """Show the changes, the newest first."""
     period = {"from": visit.query["from"], "to": visit.query["as_of"]}
-    found = await _ask(visit, "/changes", **period, kinds=visit.query["kind"], **rows_of(visit))
-    return await host_page(visit, "hosts/timeline.html", found=found)
+    changes = await _fetch_host_data(
+        visit, "/changes", **period, kinds=visit.query["kind"], **parse_paging(visit)
+    )
+    return await render_host_page(visit, "hosts/timeline.html", found=changes)
 
 
-async def compare(visit: Visit) -> Page:
+async def show_comparison(visit: Visit) -> Page:
     """Show the differences to an earlier moment, or to the host `other`."""
     query, other = visit.query, None
-    day_before = (moment_of(query["as_of"]) or visit.at) - timedelta(days=1)
-    period = {"from": query["from"] or utc_text(day_before.isoformat()), "to": query["as_of"]}
+    day_before = (to_datetime(query["as_of"]) or visit.at) - timedelta(days=1)
+    period = {"from": query["from"] or to_utc_text(day_before.isoformat()), "to": query["as_of"]}
     try:
-        other = await named_agent(visit, query["other"]) if query["other"] else None
+        other = await find_agent_by_id_or_name(visit, query["other"]) if query["other"] else None
     except ApiFault as fault:
         if fault.status != 404:
             raise
-        found = PageData(fault=fault)
+        comparison = PageData(fault=fault)
     else:
         sides = {"other": other["id"], "to": period["to"]} if other else period
-        found = await _ask(visit, "/diff", **sides, kinds=query["kind"], **rows_of(visit))
-    return await host_page(visit, "hosts/compare.html", found=found, other=other, begin=period["from"])
+        comparison = await _fetch_host_data(
+            visit, "/diff", **sides, kinds=query["kind"], **parse_paging(visit)
+        )
+    return await render_host_page(
+        visit, "hosts/compare.html", found=comparison, other=other, begin=period["from"]
+    )
 
 
-async def moment(visit: Visit) -> Outcome:
+async def show_point_in_time(visit: Visit) -> Outcome:
     """Show processes, listening ports, logins and recently changed files. `after` is the time of an alert or a change."""
-    if alert_at := moment_of(visit.query["after"]):
+    if alert_at := to_datetime(visit.query["after"]):
         as_of = (alert_at + timedelta(seconds=AFTER_ALERT_S)).isoformat()
-        return Redirect(f"{visit.path}?{visit.query.with_changes(after=None, as_of=utc_text(as_of))}")
-    found = await _ask(visit, "/moment", at=visit.query["as_of"] or "now", limit=ROWS)
-    return await host_page(visit, "hosts/moment.html", found=found)
+        return Redirect(f"{visit.path}?{visit.query.with_changes(after=None, as_of=to_utc_text(as_of))}")
+    snapshot = await _fetch_host_data(visit, "/moment", at=visit.query["as_of"] or "now", limit=ROWS)
+    return await render_host_page(visit, "hosts/moment.html", found=snapshot)

@@ -7,14 +7,14 @@ from typing import Any
 from urllib.parse import urlencode
 
 from garrison.console.page import Page, PageRoute, Redirect, page_route
-from garrison.console.pages.ruleset.jobs import ROWS, bars, rehearsal_status
-from garrison.console.pages.ruleset.rules import sigma_rule
+from garrison.console.pages.ruleset.jobs import ROWS, fetch_rehearsal_status, format_daily_bars
+from garrison.console.pages.ruleset.rules import fetch_sigma_rule
 from garrison.console.ports import ApiFault
 from garrison.console.session import error_message, message
-from garrison.console.texts.rule_items import in_force
+from garrison.console.texts.rule_items import find_effective_rule
 from garrison.console.texts.rule_texts import with_copy
-from garrison.console.texts.silence_rule import FILE, IDS, SilenceScope, free_id, silence_rule
-from garrison.console.visit import FormFields, Visit, query_text
+from garrison.console.texts.silence_rule import FILE, IDS, SilenceScope, find_free_id, render_silence_rule
+from garrison.console.visit import FormFields, Visit, encode_query
 
 FOLDER = "etc/rules"
 API_PATH = f"/rules/files/{FILE}"
@@ -37,19 +37,19 @@ class SilenceDraft:
 def routes() -> list[PageRoute]:
     """Return the routes. They must precede `/rules/{id}`."""
     return [
-        page_route("GET /rules/silence", show),
-        page_route("POST /rules/silence/preview", preview),
-        page_route("POST /rules/silence", save),
+        page_route("GET /rules/silence", show_preview),
+        page_route("POST /rules/silence/preview", start_preview),
+        page_route("POST /rules/silence", save_silence_rule),
     ]
 
 
-async def preview(visit: Visit) -> Redirect:
+async def start_preview(visit: Visit) -> Redirect:
     """Start the rehearsal. The button of an alert sends its `agent`, which selects the narrowest usual scope."""
     wanted = {name: visit.form[name] for name in FIELDS}
     if visit.form["agent"]:
         # Devices that send syslog all count as agent 000, and only the location tells them apart.
         wanted["host" if visit.form["agent"] == "000" else "location"] = ""
-    draft = await _draft(visit, FormFields(urlencode(wanted)))
+    draft = await _build_draft(visit, FormFields(urlencode(wanted)))
     body = {"files": {f"{FOLDER}/{FILE}": draft.after}, "since": wanted["since"] or "7d"}
     try:
         wanted["job"] = (await visit.do("POST", "/x/v1/rehearsals", body))["data"]["id"]
@@ -57,42 +57,42 @@ async def preview(visit: Visit) -> Redirect:
         if fault.status == 401:
             raise
         visit.notify(error_message("The effect on past events is unknown: %(reason)s", reason=fault.detail))
-    return Redirect(f"/rules/silence?{query_text(wanted)}")
+    return Redirect(f"/rules/silence?{encode_query(wanted)}")
 
 
-async def show(visit: Visit) -> Page:
+async def show_preview(visit: Visit) -> Page:
     """Show the new rule with its effect on the past, and ask."""
     query = visit.query
     return Page(
         "rules/silence.html",
         {
             "query": query,
-            "rule": await _parent(visit, query),
-            "draft": await _draft(visit, query),
+            "rule": await _fetch_parent_rule(visit, query),
+            "draft": await _build_draft(visit, query),
             "scope": {name: query[name] for name in SCOPE},
-            "shown": _scope_text(query),
+            "shown": _encode_scope(query),
             "file": f"{FOLDER}/{FILE}",
-            "status": await rehearsal_status(visit, query["job"]) if query["job"] else None,
+            "status": await fetch_rehearsal_status(visit, query["job"]) if query["job"] else None,
             "rows": ROWS,
-            "bars": bars,
+            "bars": format_daily_bars,
             "max_reason": MAX_REASON,
         },
     )
 
 
-async def save(visit: Visit) -> Redirect:
+async def save_silence_rule(visit: Visit) -> Redirect:
     """Add the rule to the file on all nodes. The API refuses if somebody else writes the file at the same time.
 
     Conditions that were edited after the preview get a new preview, so that nobody silences more than the page showed.
     """
-    if visit.form["shown"] != _scope_text(visit.form):
+    if visit.form["shown"] != _encode_scope(visit.form):
         visit.notify(
             error_message(
                 "Nothing was saved, because you changed the conditions. Check the new effect, then confirm."
             )
         )
-        return await preview(visit)
-    draft = await _draft(visit, visit.form)
+        return await start_preview(visit)
+    draft = await _build_draft(visit, visit.form)
     overwrite = True if draft.before is not None else None
     await visit.replace(
         API_PATH, draft.before, draft.after.encode(), overwrite=overwrite, wait_for_complete=True
@@ -106,31 +106,31 @@ async def save(visit: Visit) -> Redirect:
     return Redirect(f"/rules/files/rules/{FILE}?{urlencode({'folder': FOLDER, 'rule': draft.number})}")
 
 
-def _scope_text(fields: FormFields) -> str:
+def _encode_scope(fields: FormFields) -> str:
     return urlencode({name: fields[name] for name in SCOPE if fields[name]})
 
 
-async def _parent(visit: Visit, fields: FormFields) -> Any:
+async def _fetch_parent_rule(visit: Visit, fields: FormFields) -> Any:
     number = fields.whole("rule", 0, 10**9)
     versions = (await visit.get("/rules", rule_ids=number))["affected_items"]
-    return in_force(versions) if versions else await sigma_rule(visit, number)
+    return find_effective_rule(versions) if versions else await fetch_sigma_rule(visit, number)
 
 
-async def _draft(visit: Visit, fields: FormFields) -> SilenceDraft:
-    parent = await _parent(visit, fields)
-    answer = await visit.send("GET", API_PATH, query_text({"raw": True, "relative_dirname": FOLDER}))
+async def _build_draft(visit: Visit, fields: FormFields) -> SilenceDraft:
+    parent = await _fetch_parent_rule(visit, fields)
+    answer = await visit.send("GET", API_PATH, encode_query({"raw": True, "relative_dirname": FOLDER}))
     before = None if "json" in answer.content_type else answer.content
     try:
         saved = (before or b"").decode()
     except UnicodeDecodeError as error:
         raise ApiFault(409, f"{FILE} is not UTF-8, so the console cannot change it") from error
     loaded = await visit.get("/rules", q=f"id>{IDS.start - 1};id<{IDS.stop}", select="id", limit=2 * len(IDS))
-    number = free_id(saved, (each["id"] for each in loaded["affected_items"]))
+    number = find_free_id(saved, (loaded_rule["id"] for loaded_rule in loaded["affected_items"]))
     if number is None:
         raise ApiFault(409, f"all rule ids from {IDS[0]} to {IDS[-1]} are in use")
     scope = SilenceScope(**{name: fields[name] for name in SCOPE})
     try:
-        text = silence_rule(number, parent["id"], scope, fields["reason"][:MAX_REASON])
+        text = render_silence_rule(number, parent["id"], scope, fields["reason"][:MAX_REASON])
     except ValueError as error:
         raise ApiFault(400, f"'{scope.address[:60]}' is neither an IP address nor a network") from error
     return SilenceDraft(number=number, text=text, before=before, after=with_copy(saved, text)[0])

@@ -128,12 +128,12 @@ def with_data_as_text(alert: OutgoingAlert) -> OutgoingAlert:
     return replace(alert, line=msgspec.json.encode(document))
 
 
-def receipt_of(answer: bytes, count: int) -> BatchReceipt:
+def parse_receipt(answer: bytes, count: int) -> BatchReceipt:
     """Return the receipt up to the first document that needs another try.
 
     Raises `DestinationUnavailable` if that is the first.
     """
-    items, refused = _decode(answer).items, {}
+    items, refused = _decode_bulk_response(answer).items, {}
     if len(items) != count:
         raise DestinationUnavailable(
             f"the answer confirms {len(items)} of {count} documents; check that the host is an indexer"
@@ -152,12 +152,12 @@ def receipt_of(answer: bytes, count: int) -> BatchReceipt:
     return BatchReceipt(count, refused)
 
 
-def explanation_of(answer: bytes) -> str:
+def parse_error_reason(answer: bytes) -> str:
     """Return the indexer's reason for a failed request in parentheses; an empty text if it gave none."""
-    return f" ({error})" if (error := _decode(answer).error) else ""
+    return f" ({error})" if (error := _decode_bulk_response(answer).error) else ""
 
 
-def _decode(answer: bytes) -> _BulkAnswer:
+def _decode_bulk_response(answer: bytes) -> _BulkAnswer:
     try:
         return msgspec.json.decode(answer, type=_BulkAnswer)
     except (ValueError, RecursionError):

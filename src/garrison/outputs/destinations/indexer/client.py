@@ -19,10 +19,10 @@ from garrison.outputs.destinations.http_client import (
     MAX_ANSWER_BYTES,
     DestinationAnswer,
     HttpSender,
-    basic_login,
+    basic_auth_header,
 )
 from garrison.outputs.destinations.indexer import bulk
-from garrison.outputs.destinations.tls import client_tls, load_client_tls
+from garrison.outputs.destinations.tls import load_client_tls, make_client_tls_context
 
 log = logging.getLogger(__name__)
 
@@ -42,7 +42,7 @@ class IndexerDestination(Destination):
         if config.tls is not None:
             # The default configuration of 4.x names Filebeat's certificates: report that before the first alert.
             try:
-                client_tls(config.tls, context.home.root)
+                make_client_tls_context(config.tls, context.home.root)
             except DestinationUnavailable as error:
                 remedy = "correct <ssl> in <indexer>, or set its <enabled> to no"
                 raise DestinationUnavailable(f"{error}; {remedy}") from None
@@ -50,7 +50,9 @@ class IndexerDestination(Destination):
     async def start(self) -> None:
         config = self._config
         login = (
-            f"ApiKey {config.api_key}" if config.api_key else basic_login(config.username, config.password)
+            f"ApiKey {config.api_key}"
+            if config.api_key
+            else basic_auth_header(config.username, config.password)
         )
         self._host = next(self._hosts)
         self._http = HttpSender(await load_client_tls(config.tls, self._context.home.root), login)
@@ -73,17 +75,17 @@ class IndexerDestination(Destination):
                 prefix,
             )
         elif answer.status != 200:
-            raise self._failure(answer)
+            raise self._error_for_response(answer)
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
-        first = await self._post(batch)
+        first = await self._post_bulk(batch)
         if not (misfits := list(first.refused)):
             return first
-        second = await self._post([bulk.with_data_as_text(batch[index]) for index in misfits])
+        second = await self._post_bulk([bulk.with_data_as_text(batch[index]) for index in misfits])
         done = [*misfits, first.done][second.done]
         return BatchReceipt(done, {misfits[index]: reason for index, reason in second.refused.items()})
 
-    async def _post(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+    async def _post_bulk(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         assert self._http is not None
         body = bulk.encode_bulk(
             batch, self._config.index_prefix, adds_time=self._context.config.schema != "ecs"
@@ -94,10 +96,10 @@ class IndexerDestination(Destination):
         if answer.status == 413:
             raise BatchRefused(answer.reason)
         if answer.status != 200:
-            raise self._failure(answer)
+            raise self._error_for_response(answer)
         if len(answer.body) > MAX_ANSWER_BYTES and len(batch) > 1:
             raise BatchRefused("the errors of the batch do not fit into one answer")
-        return bulk.receipt_of(answer.body, len(batch))
+        return bulk.parse_receipt(answer.body, len(batch))
 
     async def call(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
         """Return the body of the answer; None for the status `harmless`. Other failures raise
@@ -105,15 +107,15 @@ class IndexerDestination(Destination):
         assert self._http is not None
         answer = await self._http.request(method, self._host + path, body)
         if answer.status not in (200, harmless):
-            raise self._failure(answer)
+            raise self._error_for_response(answer)
         return answer.body if answer.status == 200 else None
 
-    def _failure(self, answer: DestinationAnswer) -> DestinationUnavailable:
+    def _error_for_response(self, answer: DestinationAnswer) -> DestinationUnavailable:
         if answer.status == 401 and not (self._config.username or self._config.api_key):
             remedy = "set <username> and <password>, because the keystore of 4.x is not read"
             return DestinationUnavailable(f"{self._host}: {answer.reason}; {remedy}")
         return DestinationUnavailable(
-            f"{self._host}: {answer.reason}{bulk.explanation_of(answer.body)}", answer.retry_after_s
+            f"{self._host}: {answer.reason}{bulk.parse_error_reason(answer.body)}", answer.retry_after_s
         )
 
     async def close(self) -> None:

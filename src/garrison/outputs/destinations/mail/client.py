@@ -13,7 +13,7 @@ import aiosmtplib
 from garrison.config.outputs.mail import MailConfig, SmtpConfig
 from garrison.core.connect import open_socket
 from garrison.outputs.alert import OutgoingAlert
-from garrison.outputs.connection_client import CLOSE_TIMEOUT_S, failure_text
+from garrison.outputs.connection_client import CLOSE_TIMEOUT_S, describe_failure
 from garrison.outputs.destination import (
     BatchReceipt,
     BatchRefused,
@@ -21,7 +21,7 @@ from garrison.outputs.destination import (
     DestinationUnavailable,
     OutputContext,
 )
-from garrison.outputs.destinations.mail.texts import MailText, alerts_mail, encode_mail
+from garrison.outputs.destinations.mail.texts import MailText, compose_alerts_mail, encode_mail
 from garrison.outputs.destinations.program_client import run_program
 from garrison.outputs.destinations.tls import load_client_tls
 
@@ -57,7 +57,7 @@ class MailDestination(Destination):
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         config = self._config
         alerts = batch if config.is_grouped or self._was_held else batch[:1]
-        await send_mail(alerts_mail(alerts, config), config.smtp, config.target, self._context)
+        await send_mail(compose_alerts_mail(alerts, config), config.smtp, config.target, self._context)
         self._sent, self._was_held = self._sent + 1, False
         return BatchReceipt(len(alerts))
 
@@ -66,10 +66,10 @@ async def send_mail(text: MailText, smtp: SmtpConfig, recipient: str, context: O
     """Hand one mail over. Raises `BatchRefused` if the server refuses its content, else `DestinationUnavailable`."""
     mail = await asyncio.to_thread(encode_mail, text, smtp, recipient, context.clock.now())
     if smtp.server.startswith("/"):
-        await _sendmail(mail, Path(smtp.server), context.home.root)
+        await _send_by_sendmail(mail, Path(smtp.server), context.home.root)
         return
     try:
-        await _submit(mail, smtp, recipient, context)
+        await _send_by_smtp(mail, smtp, recipient, context)
     except aiosmtplib.SMTPRecipientsRefused as error:
         raise DestinationUnavailable(
             f"SMTP {error.recipients[0].code} {error.recipients[0].message}"
@@ -82,10 +82,10 @@ async def send_mail(text: MailText, smtp: SmtpConfig, recipient: str, context: O
             f"SMTP {error.code} {error.message}"
         ) from None
     except (aiosmtplib.SMTPException, OSError) as error:
-        raise DestinationUnavailable(failure_text(error)) from None
+        raise DestinationUnavailable(describe_failure(error)) from None
 
 
-async def _submit(mail: bytes, smtp: SmtpConfig, recipient: str, context: OutputContext) -> None:
+async def _send_by_smtp(mail: bytes, smtp: SmtpConfig, recipient: str, context: OutputContext) -> None:
     client = aiosmtplib.SMTP(
         hostname=smtp.server,
         local_hostname=smtp.helo or context.host_name,
@@ -103,7 +103,7 @@ async def _submit(mail: bytes, smtp: SmtpConfig, recipient: str, context: Output
             await client.quit(timeout=CLOSE_TIMEOUT_S)
 
 
-async def _sendmail(mail: bytes, program: Path, home: Path) -> None:
+async def _send_by_sendmail(mail: bytes, program: Path, home: Path) -> None:
     with TemporaryFile() as file:
         file.write(mail.replace(b"\r\n", b"\n"))
         file.seek(0)

@@ -14,7 +14,7 @@ from itertools import takewhile
 
 from garrison.config.outputs.mail import DailyReportConfig
 from garrison.core.files import write_atomic
-from garrison.outputs.alert import TEST_OFFSET, OutgoingAlert, filter_tests
+from garrison.outputs.alert import TEST_OFFSET, OutgoingAlert, make_filter_predicates
 from garrison.outputs.alert_reader import AlertFileReader, FollowedFiles
 from garrison.outputs.backlog import decode_chunk
 from garrison.outputs.cursor import OutputCursor
@@ -52,23 +52,25 @@ class ReportDestination(Destination):
         day = first.at.date()
         if first.offset == TEST_OFFSET:
             counts.add(first)
-            await self._mail(counts, first)
+            await self._send_report(counts, first)
         elif self._reported != str(day).encode():
-            await self._count(day, counts)
+            await self._count_alerts_of_day(day, counts)
             if counts.alerts:
-                await self._mail(counts, first)
+                await self._send_report(counts, first)
             self._reported = str(day).encode()
             await asyncio.to_thread(write_atomic, self._path, self._reported)
         return BatchReceipt(len(list(takewhile(lambda alert: alert.at.date() == day, batch))))
 
-    async def _count(self, day: date, counts: DailyCounts) -> None:
-        tests = [*filter_tests(self._context.config.filter), counts.is_wanted]
+    async def _count_alerts_of_day(self, day: date, counts: DailyCounts) -> None:
+        tests = [*make_filter_predicates(self._context.config.filter), counts.is_wanted]
         with closing(AlertFileReader(FollowedFiles(self._context.home.logs), OutputCursor(day))) as reader:
-            while (found := await asyncio.to_thread(reader.read, READ_BYTES)) and found[0].day == day:
-                for alert in decode_chunk(*found, self._context.node_name, tests).alerts:
+            while (mark_and_lines := await asyncio.to_thread(reader.read, READ_BYTES)) and mark_and_lines[
+                0
+            ].day == day:
+                for alert in decode_chunk(*mark_and_lines, self._context.node_name, tests).alerts:
                     counts.add(alert)
 
-    async def _mail(self, counts: DailyCounts, first: OutgoingAlert) -> None:
+    async def _send_report(self, counts: DailyCounts, first: OutgoingAlert) -> None:
         text = counts.mail(
             f"{self._context.config.name} {first.id}", first.at.date(), self._context.node_name
         )

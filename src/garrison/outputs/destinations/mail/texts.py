@@ -50,8 +50,8 @@ def encode_mail(text: MailText, smtp: SmtpConfig, recipient: str, at: datetime) 
         "Date": at,
         "Message-ID": f"<{digest}@garrison>",
         "Auto-Submitted": "auto-generated",
-        "X-IDS-OSSEC": _header_text(smtp.ids_name),
-        "Subject": _header_text(text.subject),
+        "X-IDS-OSSEC": _sanitize_header(smtp.ids_name),
+        "Subject": _sanitize_header(text.subject),
     }
     for name, value in headers.items():
         if value:
@@ -61,12 +61,12 @@ def encode_mail(text: MailText, smtp: SmtpConfig, recipient: str, at: datetime) 
     return message.as_bytes()
 
 
-def _header_text(text: str) -> str:
+def _sanitize_header(text: str) -> str:
     """Return one line without encoded words (RFC 2047), so that it is shown as it is."""
     return printable(text, MAX_SUBJECT_CHARS).replace("=?", "= ?")
 
 
-def alerts_mail(batch: Sequence[OutgoingAlert], config: MailConfig) -> MailText:
+def compose_alerts_mail(batch: Sequence[OutgoingAlert], config: MailConfig) -> MailText:
     """Return one mail with all alerts. The alert with the highest level gives the subject."""
     worst, identity = max(batch, key=lambda alert: alert.level), f"{batch[0].id} {len(batch)}"
     title = worst.text("rule.description")
@@ -79,10 +79,10 @@ def alerts_mail(batch: Sequence[OutgoingAlert], config: MailConfig) -> MailText:
     subject = f"Wazuh notification - {worst.host} - Alert level {worst.level}"
     if config.has_full_subject:
         subject = f"Wazuh alert - {worst.host} - Level {worst.level} - {title}"
-    return MailText(identity, subject, "".join(map(_notification, batch)))
+    return MailText(identity, subject, "".join(map(_format_notification, batch)))
 
 
-def _notification(alert: OutgoingAlert) -> str:
+def _format_notification(alert: OutgoingAlert) -> str:
     head = [
         "Wazuh Notification.",
         f"{alert.at.year} {MONTHS[alert.at.month - 1]} {alert.at:%d %H:%M:%S}",
@@ -143,7 +143,7 @@ class DailyCounts:
             for value in map(printable, filter(None, values[title])):
                 counts[value if value in counts or len(counts) < MAX_VALUES else "(others)"] += 1
         if self._config.shows_logs and len(self._logs) < MAX_ROWS:
-            self._logs.append(_notification(alert))
+            self._logs.append(_format_notification(alert))
 
     def mail(self, identity: str, day: date, node_name: str) -> MailText:
         """Return the report."""

@@ -27,7 +27,7 @@ MAX_MEMORY_BYTES = 400 << 20
 
 
 @cache
-def _service(url: str) -> Apprise:
+def _make_apprise_client(url: str) -> Apprise:
     from apprise import Apprise, AppriseAsset
     from urllib3.util import connection
 
@@ -41,11 +41,13 @@ def notify(url: str, title: str, body: str, kind: str) -> str:
     """Send one message; return the reason of a failure, or an empty text."""
     if find_spec("apprise") is None:
         return "the library apprise is missing: docs/install.md says how to add it"
-    if not (service := _service(url)):
+    if not (service := _make_apprise_client(url)):
         return "Apprise does not accept <hook_url>; its manual has the form for each service"
     with service.notify(body, title, kind, body_format="text", log_level=logging.WARNING) as result:
         return (
-            "" if result else next((each.message for each in result.logs()), "") or "Apprise gave no reason"
+            ""
+            if result
+            else next((log_entry.message for log_entry in result.logs()), "") or "Apprise gave no reason"
         )
 
 

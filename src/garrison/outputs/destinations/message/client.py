@@ -24,7 +24,7 @@ _PAUSES_S = {"dingtalk": 3.1, "wecombot": 3.1}
 _MENTION = re.compile(r"(?<!\w)@|<")
 
 
-def message_of(alert: OutgoingAlert) -> tuple[str, str, str]:
+def format_message(alert: OutgoingAlert) -> tuple[str, str, str]:
     """Return title, body and Apprise's type. A zero-width space keeps a log line from mentioning a whole channel."""
     title = printable(f"Level {alert.level}: {alert.text('rule.description')}")
     about = printable(f"Rule {alert.text('rule.id')} at {alert.at:%Y-%m-%d %H:%M:%S %z}, {alert.origin}")
@@ -52,7 +52,7 @@ class MessageDestination(Destination):
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         assert self._child is not None
-        self._child.channel.send(msgspec.json.encode([self._config.url, *message_of(batch[0])]))
+        self._child.channel.send(msgspec.json.encode([self._config.url, *format_message(batch[0])]))
         try:
             reason = (await self._child.receive()).decode()
         except ChildProcessError as error:

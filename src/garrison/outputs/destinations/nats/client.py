@@ -13,7 +13,7 @@ from nats.protocol.parser import Parser
 from garrison.config.outputs.kinds import BrokerConfig
 from garrison.coordination.transport import AllAddressesTransport
 from garrison.outputs.alert import OutgoingAlert
-from garrison.outputs.connection_client import failure_text
+from garrison.outputs.connection_client import describe_failure
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationUnavailable, OutputContext
 from garrison.outputs.destinations.tls import load_client_tls
 
@@ -59,12 +59,12 @@ class NatsDestination(Destination):
                 allow_reconnect=False,
                 max_reconnect_attempts=1,
                 reconnect_time_wait=0,
-                error_cb=self._note,
+                error_cb=self._record_error,
             )
         except errors.Error as error:
-            raise DestinationUnavailable(failure_text(self._last_error or error)) from None
+            raise DestinationUnavailable(describe_failure(self._last_error or error)) from None
 
-    async def _note(self, error: Exception) -> None:
+    async def _record_error(self, error: Exception) -> None:
         self._last_error = error
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
@@ -74,7 +74,7 @@ class NatsDestination(Destination):
                 raise DestinationUnavailable(f"no stream takes the subject {self._config.topic}")
             if isinstance(result, BaseException):
                 raise DestinationUnavailable(
-                    failure_text(self._last_error or self._client.last_error or result)
+                    describe_failure(self._last_error or self._client.last_error or result)
                 )
         return BatchReceipt(
             len(batch), {index: str(reason) for index, reason in enumerate(results) if reason}

@@ -28,7 +28,7 @@ _TRY_AGAIN = (os.EX_TEMPFAIL, 126, 127)  # a shell ends with 126 or 127 when it 
 _SHELL_SIGNS = re.compile(r"""['`"!$]|[^ -z]""")
 
 
-def shell_variables(alert: OutgoingAlert, max_log: int) -> bytes:
+def format_shell_variables(alert: OutgoingAlert, max_log: int) -> bytes:
     """Return the alert file without `<alert_format>json`. Scripts read it as shell text, so every value is cleaned."""
     log = alert.text("full_log")
     values = {
@@ -69,14 +69,14 @@ class ScriptDestination(Destination):
         config = self._config
         alert_file, options_file = folder / f"{config.name}.alert", folder / f"{config.name}.options"
         alert_file.write_bytes(
-            alert.line + b"\n" if config.is_json else shell_variables(alert, config.max_log)
+            alert.line + b"\n" if config.is_json else format_shell_variables(alert, config.max_log)
         )
         if config.options:
             options_file.write_text(config.options + "\n", "utf-8")
         options = options_file if config.options else ""
         return [
-            str(each)
-            for each in (
+            str(argument)
+            for argument in (
                 alert_file,
                 config.api_key,
                 config.hook_url,

@@ -19,7 +19,7 @@ from garrison.config.outputs.stock import SyslogOutputConfig
 from garrison.core.connect import connect_first, open_stream, resolve
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationUnavailable, OutputContext
-from garrison.outputs.destinations.syslog.formats import syslog_message
+from garrison.outputs.destinations.syslog.formats import format_syslog_message
 from garrison.outputs.destinations.tls import load_client_tls
 
 ACCEPT_S = 0.2
@@ -29,7 +29,7 @@ CHECK_S = 0.01
 """Pause before the socket is checked."""
 
 
-def _host_of(config: SyslogOutputConfig, context: OutputContext) -> str:
+def _syslog_host_name(config: SyslogOutputConfig, context: OutputContext) -> str:
     return context.host_name if config.use_fqdn else context.host_name.partition(".")[0]
 
 
@@ -40,7 +40,7 @@ class SyslogDatagrams(Destination):
 
     def __init__(self, config: SyslogOutputConfig, context: OutputContext) -> None:
         self._config = config
-        self._host = _host_of(config, context)
+        self._host = _syslog_host_name(config, context)
         self._socket: socket.socket | None = None
         self._starts = 0
 
@@ -57,7 +57,9 @@ class SyslogDatagrams(Destination):
         loop, refused = asyncio.get_running_loop(), {}
         for index, alert in enumerate(batch):
             try:
-                await loop.sock_sendall(self._socket, syslog_message(alert, self._config.format, self._host))
+                await loop.sock_sendall(
+                    self._socket, format_syslog_message(alert, self._config.format, self._host)
+                )
             except OSError as error:
                 if error.errno != errno.EMSGSIZE:
                     raise
@@ -78,7 +80,7 @@ class SyslogConnection(Destination):
     def __init__(self, config: SyslogOutputConfig, context: OutputContext) -> None:
         self._config = config
         self._home = context.home.root
-        self._host = _host_of(config, context)
+        self._host = _syslog_host_name(config, context)
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
     async def start(self) -> None:
@@ -93,10 +95,12 @@ class SyslogConnection(Destination):
             await self.close()
             await self.start()
         reader, writer = self._streams
-        messages = [syslog_message(alert, self._config.format, self._host) for alert in batch]
+        messages = [format_syslog_message(alert, self._config.format, self._host) for alert in batch]
         is_counted = self._config.protocol == "tls"
         writer.write(
-            b"".join(b"%d %b" % (len(each), each) if is_counted else each + b"\n" for each in messages)
+            b"".join(
+                b"%d %b" % (len(message), message) if is_counted else message + b"\n" for message in messages
+            )
         )
         empty_checks = 0
         while empty_checks < 2:  # after one check, the loop may still hold bytes for the socket

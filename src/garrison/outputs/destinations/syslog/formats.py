@@ -75,7 +75,7 @@ _SPLUNK_FIELDS = (
 )
 
 
-def syslog_message(alert: OutgoingAlert, format_name: str, host: str) -> bytes:
+def format_syslog_message(alert: OutgoingAlert, format_name: str, host: str) -> bytes:
     """Return the message in UTF-8, without a line break and without a frame."""
     at = alert.at
     head = f"<{_PRIORITY}>{MONTHS[at.month - 1]} {at.day:2d} {at.time().isoformat('seconds')} "
@@ -88,44 +88,48 @@ def syslog_message(alert: OutgoingAlert, format_name: str, host: str) -> bytes:
     return message[: MAX_TEXT_BYTES - len(end)].decode("utf-8", "ignore").encode() + end
 
 
-def _present(alert: OutgoingAlert, fields: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
+def _non_empty_fields(alert: OutgoingAlert, fields: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
     return [(name, value) for name, path in fields if (value := alert.text(path))]
 
 
-def _groups(alert: OutgoingAlert) -> str:
+def _format_groups(alert: OutgoingAlert) -> str:
     return "".join(f"{group}," for group in alert.groups)
 
 
-def _log(alert: OutgoingAlert) -> str:
+def _first_log_line(alert: OutgoingAlert) -> str:
     return alert.text("full_log").partition("\n")[0]
 
 
-def _default(alert: OutgoingAlert, host: str) -> str:
+def _format_default(alert: OutgoingAlert, host: str) -> str:
     fields = [
         ("Alert Level", str(alert.level)),
         ("Rule", f"{alert.text('rule.id')} - {alert.text('rule.description')}"),
         ("Location", alert.origin),
-        ("classification", _groups(alert)),
-        *_present(alert, _DEFAULT_FIELDS),
+        ("classification", _format_groups(alert)),
+        *_non_empty_fields(alert, _DEFAULT_FIELDS),
     ]
     text = "".join(f" {name}: {value};" for name, value in fields)
     for name, change in _DEFAULT_CHANGES:
         if before := alert.text(f"syscheck.{name}_before"):
             text += change.format(before, alert.text(f"syscheck.{name}_after"))
-    return f"{host} ossec:{text} {_log(alert)}"
+    return f"{host} ossec:{text} {_first_log_line(alert)}"
 
 
-def _cef(alert: OutgoingAlert, host: str) -> str:
-    fields = [("dvc", host), ("cs1", alert.origin), ("cs1Label", "Location"), ("cat", _groups(alert))]
-    fields += [*_present(alert, _CEF_FIELDS), ("msg", _log(alert)), *_present(alert, _CEF_DIGESTS)]
+def _format_cef(alert: OutgoingAlert, host: str) -> str:
+    fields = [("dvc", host), ("cs1", alert.origin), ("cs1Label", "Location"), ("cat", _format_groups(alert))]
+    fields += [
+        *_non_empty_fields(alert, _CEF_FIELDS),
+        ("msg", _first_log_line(alert)),
+        *_non_empty_fields(alert, _CEF_DIGESTS),
+    ]
     extension = " ".join(f"{name}={value.translate(_CEF_VALUE)}" for name, value in fields)
     title = alert.text("rule.description").translate(_CEF_HEADER)
     return f"CEF:0|{_CEF_DEVICE}|{alert.text('rule.id')}|{title}|{min(alert.level, 10)}|{extension}"
 
 
-def _splunk(alert: OutgoingAlert, host: str) -> str:
-    fields = [("component", alert.origin), ("classification", _groups(alert))]
-    fields += [*_present(alert, _SPLUNK_FIELDS), ("message", _log(alert))]
+def _format_splunk(alert: OutgoingAlert, host: str) -> str:
+    fields = [("component", alert.origin), ("classification", _format_groups(alert))]
+    fields += [*_non_empty_fields(alert, _SPLUNK_FIELDS), ("message", _first_log_line(alert))]
     pairs = ", ".join(
         f"{name}={value}"
         if name.endswith("_port") and value.isdigit()
@@ -136,4 +140,8 @@ def _splunk(alert: OutgoingAlert, host: str) -> str:
     return f'{host} ossec: crit={alert.level} id={alert.text("rule.id")} description="{title}" {pairs}'
 
 
-_TEXTS: dict[str, Callable[[OutgoingAlert, str], str]] = {"default": _default, "cef": _cef, "splunk": _splunk}
+_TEXTS: dict[str, Callable[[OutgoingAlert, str], str]] = {
+    "default": _format_default,
+    "cef": _format_cef,
+    "splunk": _format_splunk,
+}

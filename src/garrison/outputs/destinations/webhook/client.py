@@ -20,14 +20,14 @@ from garrison.outputs.destination import (
     DestinationUnavailable,
     OutputContext,
 )
-from garrison.outputs.destinations.http_client import HttpSender, basic_login
+from garrison.outputs.destinations.http_client import HttpSender, basic_auth_header
 from garrison.outputs.destinations.tls import load_client_tls
 
 _REFUSALS = (400, 409, 413, 422)
 """Answers about the alert itself. All other failures concern the receiver or the configuration, so the alerts wait."""
 
 
-def signature(secret: str, identity: str, timestamp: str, body: bytes) -> str:
+def sign_webhook(secret: str, identity: str, timestamp: str, body: bytes) -> str:
     """Return the value of `webhook-signature`. A secret that begins with `whsec_` holds its key in Base64."""
     key = b64decode(secret.removeprefix("whsec_")) if secret.startswith("whsec_") else secret.encode()
     return "v1," + b64encode(hmac.digest(key, f"{identity}.{timestamp}.".encode() + body, "sha256")).decode()
@@ -44,7 +44,9 @@ class WebhookDestination(Destination):
 
     async def start(self) -> None:
         config = self._config
-        login = f"Bearer {config.token}" if config.token else basic_login(config.username, config.password)
+        login = (
+            f"Bearer {config.token}" if config.token else basic_auth_header(config.username, config.password)
+        )
         self._http = HttpSender(await load_client_tls(config.tls, self._context.home.root), login)
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
@@ -55,7 +57,7 @@ class WebhookDestination(Destination):
         timestamp = str(int(self._context.clock.now().timestamp()))
         headers = {"webhook-id": identity, "webhook-timestamp": timestamp}
         if self._config.secret:
-            headers["webhook-signature"] = signature(self._config.secret, identity, timestamp, body)
+            headers["webhook-signature"] = sign_webhook(self._config.secret, identity, timestamp, body)
         answer = await self._http.request("POST", self._config.url, body, headers)
         if answer.status in _REFUSALS:
             raise BatchRefused(answer.reason)
