@@ -10,6 +10,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import socket
 import subprocess
 import sys
 import tempfile
@@ -28,6 +29,7 @@ from garrison.alerts.line import AlertLines
 from garrison.alerts.record import Context
 from garrison.alerts.rotation import ALERTS_JSON, EVENT_SPOOL, DayFile, OutputStream
 from garrison.cli.terminal.output import format_table
+from garrison.core.process import ParentChannel
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.seal_store import seal_log_file
 from garrison.history.segments import KINDS
@@ -62,8 +64,10 @@ def _run_sealer(logs: Path, at: float, costs: Counter[str]) -> None:
     now_ms = int(at * 1000)
     while any(each.due(DAY_S) or each.merges() for each in survey_local_folders(logs, now_ms)):
         command = [sys.executable, "-m", "garrison.history.sealer", str(logs), str(now_ms), str(DAY_S)]
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as child:
-            faults, (_, status, usage) = child.stdout.read(), os.wait4(child.pid, 0)
+        mine, theirs = socket.socketpair()
+        with mine, subprocess.Popen(command, stdin=theirs) as child:
+            theirs.close()
+            faults, (_, status, usage) = list(ParentChannel(mine)), os.wait4(child.pid, 0)
         assert not (faults or status), faults
         costs["seal_s"] += usage.ru_utime + usage.ru_stime
         costs["seal_mb"] = max(costs["seal_mb"], usage.ru_maxrss // 1024)

@@ -18,19 +18,28 @@ from typing import Any
 DAY_S, DAYS, BARS = 86400, 7, 84
 
 
-def _forked(messages: Any, logs: Path, request: Any, head_bytes: int) -> dict[str, float]:
-    from garrison.history.search import search_process
-
+def _forked(messages: Any, logs: Path, request: Any, is_present: bool) -> dict[str, float]:
     mine, theirs = socket.socketpair()
+    if is_present:
+        from garrison.core.process import ParentChannel
+        from garrison.history.search.search_process import serve
+    else:
+        from garrison.search.engine_serve import serve
     if not (child := os.fork()):
         time.monotonic = lambda: 0.0  # no time limit: at full size the former search takes minutes
         os.nice = lambda _: 0
-        search_process.serve(theirs, logs)
+        serve(ParentChannel(theirs) if is_present else theirs, logs)
         os._exit(0)
     theirs.close()
-    mine.sendall((messages.encode_request if head_bytes else messages.encode_question)(request))
-    mine.shutdown(socket.SHUT_WR)
-    reply = messages.decode_reply(mine.makefile("rb").read().partition(b"\n")[2][head_bytes:], object)
+    if is_present:
+        channel = ParentChannel(mine)
+        channel.send(messages.encode_request(request))
+        _pid, data = channel
+    else:
+        mine.sendall(messages.encode_question(request))
+        mine.shutdown(socket.SHUT_WR)
+        data = mine.makefile("rb").read().partition(b"\n")[2]
+    reply = messages.decode_reply(data, object)
     usage = os.wait4(child, 0)[2]
     assert reply.reached == request.filter.since and not reply.faults, "the search was not complete"
     matched = sum(reply.low + reply.medium + reply.high) if hasattr(reply, "low") else reply.matched
@@ -46,7 +55,7 @@ def garrison(
 
         filter_kind, find_kind, count_kind = messages.AlertFilter, messages.FindAlerts, messages.CountAlerts
     else:
-        from garrison.history.search import question as messages
+        from garrison.search import question as messages
 
         filter_kind, find_kind, count_kind = messages.Filter, messages.Find, messages.Tally
 
@@ -64,12 +73,12 @@ def garrison(
         "histogram": count_kind(filter=wanted(DAYS), step_s=DAYS * DAY_S / BARS, buckets=BARS, within_s=120),
     }
     if not is_present:
-        return {name: _forked(messages, logs, each, 0) for name, each in requests.items()}
+        return {name: _forked(messages, logs, each, False) for name, each in requests.items()}
     requests["rules"] = messages.CountValues(filter=wanted(DAYS), by=("rule.id",), within_s=120)
     requests["newest"] = find(DAYS)
     requests["events"] = find(1, kind="events", address=address)
     runs = {
-        name: [_forked(messages, logs, each, messages.LENGTH_BYTES) for _ in range(3)]
+        name: [_forked(messages, logs, each, True) for _ in range(3)]
         for name, each in requests.items()
     }
     return {name: sorted(each, key=lambda run: run["cpu"])[1] for name, each in runs.items()}

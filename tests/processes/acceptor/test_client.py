@@ -23,10 +23,12 @@ from garrison.config.model import InternalOptions
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import ConfigError
+from garrison.core.process import spawn
 from garrison.core.tasks import Stop, start
 from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.probe_client import probe_node
 from garrison.pipeline.event_batch import decode_events
+from garrison.processes import supervisor
 from garrison.processes import supervisor as child_serve
 from garrison.processes.acceptor.client import AcceptorPool
 from garrison.processes.messages import ReadLastCounters
@@ -422,15 +424,14 @@ def test_a_child_that_cannot_be_started_is_tried_again(
 
     async def run() -> None:
         hub = Hub(tmp_path, count=1)
-        child = hub.acceptor_pool._acceptors[0].child
-        spawn, refusals = child._spawn, [OSError(11, "Resource temporarily unavailable")]
+        refusals = [OSError(11, "Resource temporarily unavailable")]
 
-        async def refused_once(*streams: Any) -> Any:
+        async def refused_once(*arguments: Any, **options: Any) -> Any:
             if refusals:
                 raise refusals.pop()
-            return await spawn(*streams)
+            return await spawn(*arguments, **options)
 
-        monkeypatch.setattr(child, "_spawn", refused_once)
+        monkeypatch.setattr(supervisor, "spawn", refused_once)
         async with running(hub):
             assert "Acceptor 1 cannot be started: Resource temporarily unavailable" in caplog.text
 
