@@ -134,7 +134,7 @@ def test_a_drain_without_a_rate_limit_is_detected() -> None:
     def all_at_once(view: drain_serve.DrainView, before: drain_serve.DrainState) -> Any:
         return tuple(view.here), before
 
-    node_classes = NodeClasses(patches={"garrison.cluster.drain.service:next_batch": all_at_once})
+    node_classes = NodeClasses(patches={"garrison.cluster.drain.service:plan_next_batch": all_at_once})
     assert "agents away within" in found(node_classes, agents=16, tools=40, workers=0, faults=0, first=6)
 
 
@@ -143,7 +143,7 @@ def test_a_balancer_without_a_move_limit_is_detected() -> None:
         moves = [balance_serve.Move(agent, node) for node in candidates for agent in candidates[node]]
         return balance_serve.BalancePlan(moves=tuple(moves), loads={}, is_balanced=False)
 
-    node_classes = NodeClasses(patches={"garrison.cluster.balance.service:plan": everybody})
+    node_classes = NodeClasses(patches={"garrison.cluster.balance.service:plan_moves": everybody})
     assert "balancing moved" in found(node_classes, agents=10, faults=1, kinds=("clock",), first=3)
 
 
