@@ -251,3 +251,26 @@ def test_a_large_table_that_changes_while_it_is_read_arrives_whole_and_in_order(
             assert revisions == sorted(set(revisions))
 
     asyncio.run(play())
+
+
+def test_a_watch_that_gets_fewer_entries_than_announced_reads_the_table_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def play() -> None:
+        async with engines(tmp_path) as members, linked(members[0], "one") as link:
+            bucket = await link.bucket("agents")
+            await bucket.put("agent", b"key")
+            streams, announced = link.session().streams, []
+            add_consumer = streams.add_consumer
+
+            async def add_consumer_and_purge(*arguments: Any) -> Any:
+                consumer = await add_consumer(*arguments)
+                announced.append(consumer.num_pending)
+                await streams.purge_stream("KV_agents")
+                return consumer
+
+            monkeypatch.setattr(streams, "add_consumer", add_consumer_and_purge)
+            assert isinstance(await anext(bucket.watch(Stop())), CaughtUp)
+            assert announced == [1, 0]
+
+    asyncio.run(play())

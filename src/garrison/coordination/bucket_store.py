@@ -326,7 +326,7 @@ class EngineBucket:
     ) -> AsyncGenerator[Change, None]:
         """All entries, or the changes `after` a revision, then `CaughtUp`, then changes.
 
-        Ends when the consumer is lost or silent, or at `stop`.
+        Ends when the consumer is lost or silent, when it sends fewer entries than it announced, or at `stop`.
         """
         stream, subjects = str(self._config.name), f"{self._prefix}*"
         ending = start(_wait_until_lost(session, stop), name="coordination.ending")
@@ -379,9 +379,9 @@ class EngineBucket:
             if status is not None:
                 if status != "100" or not await handle_control_message(session, message, received):
                     return
-                if not is_caught_up and is_idle(message):  # the awaited entries have expired
-                    is_caught_up = True
-                    yield CaughtUp()
+                # The awaited entries may have expired, or may still come. Only a new count can tell.
+                if not is_caught_up and is_idle(message):
+                    return
                 continue
             revision, consumed, pending = parse_delivery_info(message.reply)
             if consumed != received + 1:
