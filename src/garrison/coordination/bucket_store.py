@@ -292,10 +292,8 @@ class EngineBucket:
                 session = made.result()
                 if begins is not None and not await begins():
                     return
-                since, after = (
-                    after,
-                    0,
-                )  # the list of keys is one message, which a slow link may never deliver
+                # The list of keys is one message, which a slow link may never deliver. So it gets one try.
+                since, after = after, 0
                 present = await self._list_keys(session) if since else set()
                 async with aclosing(self._stream_changes(session, stop, since)) as changes:
                     async for change in with_missed_removals(changes, delivered, present):
@@ -349,9 +347,8 @@ class EngineBucket:
                 subscription = await session.client.subscribe(inbox, cb=feed.take)
             async with aclosing(self._read_feed(session, feed, info.num_pending or 0)) as changes:
                 async for change in changes:
-                    if (
-                        isinstance(change, CaughtUp) or change.revision > paged_to
-                    ):  # this replica may be behind
+                    # This replica may be behind the one that sent the pages.
+                    if isinstance(change, CaughtUp) or change.revision > paged_to:
                         yield change
         finally:
             await feed.end()

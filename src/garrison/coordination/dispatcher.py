@@ -69,13 +69,12 @@ class Gathered(NamedTuple, Generic[A]):
     failures: dict[str, GarrisonError]
 
 
-async def gather_answers(request: Mapping[str, Awaitable[A]]) -> Gathered[A]:
+async def gather_answers(calls: Mapping[str, Awaitable[A]]) -> Gathered[A]:
     """Wait for all answers at once. The failure of one does not hide the others."""
     answers: dict[str, A] = {}
     failures: dict[str, GarrisonError] = {}
-    for name, outcome in zip(
-        request, await asyncio.gather(*request.values(), return_exceptions=True), strict=True
-    ):
+    outcomes = await asyncio.gather(*calls.values(), return_exceptions=True)
+    for name, outcome in zip(calls, outcomes, strict=True):
         if isinstance(outcome, GarrisonError):
             failures[name] = outcome
         elif isinstance(outcome, BaseException):

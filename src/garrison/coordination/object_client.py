@@ -79,10 +79,8 @@ class ObjectReader:
                 future.set_result(message)
 
         with session.operation(f"reading from {self._stream}"):
-            after, is_near = (
-                self._sequences[-1] if self._sequences else 0,
-                self._size_bytes >= MIN_LOCAL_BYTES,
-            )
+            after = self._sequences[-1] if self._sequences else 0
+            is_near = self._size_bytes >= MIN_LOCAL_BYTES
             consumer = await add_pull_consumer(session, self._stream, self._subject, after, is_near=is_near)
             self._open = (
                 session,
