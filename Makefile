@@ -20,7 +20,7 @@ REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
 	@echo "make demo KEEP=1   the same, and stays up to be explored; VERBOSE=1 prints every command and its output"
-	@echo "make test          the tests without the longest scenarios, in under seven minutes; says what it left out"
+	@echo "make test          the tests without the longest scenarios, in about seven minutes; says what it left out"
 	@echo "make test-quick    the quick tests of protocols, configuration, detection and cluster logic, in under two minutes"
 	@echo "make test-full     make test, then the longest scenarios"
 	@echo "make test-network  clusters with a network namespace for each host, behind real nginx and HAProxy (as root)"
@@ -28,7 +28,7 @@ help:
 	@echo "make test-upgrade  three nodes of the previous release are upgraded, and one goes back; needs the git history"
 	@echo "make chaos         thousands of simulated clusters, then a real one under every fault: a table of outages"
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
-	@echo "make check         format, lint, strict types, then make test"
+	@echo "make check         format, lint, strict types, then make test-full"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
 	@echo "make bench-memory  1,000 slow attacks in 10 million events of 10,000 agents: all found, and in how much memory"
 	@echo "make bench-sigma   the public Sigma rules on recorded attacks: matches and events per CPU-second"
@@ -84,7 +84,7 @@ check: .venv/.installed
 	@$(PYTHON) -m ruff format --check src tests
 	@$(PYTHON) -m ruff check src tests
 	@$(PYTHON) -m mypy
-	@$(MAKE) --no-print-directory test
+	@$(MAKE) --no-print-directory test-full
 
 bench-analysis: .venv/.installed
 	@$(PYTHON) -m benchmarks.analysis
