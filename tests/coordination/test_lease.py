@@ -10,6 +10,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.lease import HEAD_START_S, Lease
 from garrison.coordination.presence import REFRESH_S, Presence
 from garrison.coordination.terms import read_terms
+from garrison.core.errors import ClusterUnavailable
 from garrison.core.tasks import Stop, start
 from tests.support.clock import FakeClock
 from tests.support.memory_coordination import Hub, MemoryBucket
@@ -120,4 +121,58 @@ def test_a_master_stops_although_the_engine_confirms_no_write(monkeypatch: pytes
         await running
         assert not lease.is_held()
 
+    asyncio.run(scene())
+
+
+def test_renewals_go_on_while_the_move_of_a_stream_leader_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scene() -> None:
+        hub, clock, stop, is_moving = Hub(), FakeClock(), Stop(), asyncio.Event()
+        link = hub.link("m1")
+
+        async def hang(bucket: str) -> None:
+            is_moving.set()
+            await stop.wait()
+
+        monkeypatch.setattr(link, "transfer_leadership", hang)
+        lease = Lease(link, clock, "one", is_candidate=True)
+        running = start(lease.run(stop), name="one")
+        await until(lease.is_held)
+        for _ in range(40):
+            await clock.advance(0.25)
+            assert lease.is_held()
+        assert is_moving.is_set()
+        stop.set()
+        await running
+
+    asyncio.run(scene())
+
+
+def test_a_master_takes_its_own_lease_again_at_once_after_a_lapse(monkeypatch: pytest.MonkeyPatch) -> None:
+    update, loses_responses = MemoryBucket.update, False
+
+    async def lossy_update(self: MemoryBucket, key: str, value: bytes, revision: int) -> int:
+        stored = await update(self, key, value, revision)
+        if loses_responses:
+            raise ClusterUnavailable("no response")
+        return stored
+
+    async def scene() -> None:
+        nonlocal loses_responses
+        hub, clock, stop = Hub(), FakeClock(), Stop()
+        lease = Lease(hub.link("m1"), clock, "one", is_candidate=True)
+        running = start(lease.run(stop), name="one")
+        await until(lease.is_held)
+        assert not lease.may_resume()
+        loses_responses = True
+        for _ in range(24):
+            await clock.advance(0.25)
+        assert not lease.is_held() and lease.may_resume()
+        loses_responses = False
+        for _ in range(4):
+            await clock.advance(0.25)
+        assert lease.is_held()
+        stop.set()
+        await running
+
+    monkeypatch.setattr(MemoryBucket, "update", lossy_update)
     asyncio.run(scene())

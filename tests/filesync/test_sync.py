@@ -36,7 +36,16 @@ class Node:
         self.clock = FakeClock()
         self.is_master = is_master
         entropy = SeededEntropy(crc32(name.encode()))
-        self.files = SharedFiles(hub.link(name), root, self.clock, lambda: self.is_master(), entropy, QUIET_S)
+        self.may_resume = False
+        self.files = SharedFiles(
+            hub.link(name),
+            root,
+            self.clock,
+            lambda: self.is_master(),
+            entropy,
+            QUIET_S,
+            lambda: self.may_resume,
+        )
         self.files.on_change(self.changes.append)
 
     def write(self, path: str, text: str) -> None:
@@ -442,5 +451,24 @@ def test_a_worker_waits_for_a_change_that_its_caller_made(tmp_path: Path) -> Non
             await worker.files.wait_for_file(path, lambda here: here == digest)
             assert worker.files.group_store.contents_of("default")["agent.conf"] == content
             await changing
+
+    asyncio.run(scene())
+
+
+@pytest.mark.parametrize("resumes", [True, False])
+def test_an_edit_during_a_lapse_of_the_lease_waits_for_the_next_master(tmp_path: Path, resumes: bool) -> None:
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        async with running(master, worker):
+            master.is_master, master.may_resume = lambda: False, True
+            master.write("etc/rules/new.xml", "<group/>")
+            await at_rest(master)
+            assert master.read("etc/rules/new.xml") == "<group/>"
+            master.is_master, master.may_resume = lambda: resumes, False
+            await at_rest(master)
+            if resumes:
+                await until(lambda: worker.read("etc/rules/new.xml") == "<group/>")
+            else:
+                assert master.read("etc/rules/new.xml") is None
 
     asyncio.run(scene())

@@ -103,7 +103,9 @@ class SimNode:
         self.status_table = AgentStatusTable(self.link, name, clock)
         self.registry = node_classes.registry(self.link, self.home, clock, entropy, self.status_table.get)
         self.lease = node_classes.lease(self.link, clock, instance, is_candidate=kind == "master")
-        self.shared = SharedFiles(self.link, root, clock, self.lease.is_held, entropy)
+        self.shared = SharedFiles(
+            self.link, root, clock, self.lease.is_held, entropy, may_resume_as_master=self.lease.may_resume
+        )
         node_info = NodeInfo(
             name=name, instance=instance, type=kind, version="4.14.7", address=f"10.0.0.{name[1:]}",
             joined_at=clock.now().timestamp(), is_member=kind == "master",

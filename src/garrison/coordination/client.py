@@ -24,6 +24,7 @@ from garrison.coordination.call_server import Gateway
 from garrison.coordination.connection import EngineConnection
 from garrison.coordination.escape import escape, unescape
 from garrison.coordination.file_store import EngineFiles
+from garrison.coordination.leader_choice import LeaderChoice
 from garrison.coordination.link import Answer, Bucket, FileStore, check_size
 from garrison.coordination.session import EngineSession
 from garrison.core.errors import ClusterUnavailable, CoordinationError, NodeUnavailable, PeerError
@@ -64,6 +65,10 @@ class EngineLink(EngineConnection):
     @cached_property
     def _stores(self) -> dict[str, EngineFiles]:
         return {}
+
+    @cached_property
+    def _leader_choice(self) -> LeaderChoice:
+        return LeaderChoice(escape(self.node_name))
 
     @property
     def refused_calls(self) -> int:
@@ -121,10 +126,16 @@ class EngineLink(EngineConnection):
             return
         session, stream = self.session(), f"KV_{_validate_name(bucket)}"
         with session.operation(f"moving the leader of {bucket}"):
-            info = await session.streams.stream_info(stream)
-            if info.cluster is None or info.cluster.leader != escape(self.node_name):
+            began = self._clock.monotonic()
+            cluster = (await session.streams.stream_info(stream)).cluster
+            if cluster is None or not cluster.leader:
                 return
-            await session.move_leader(stream)
+            self._leader_choice.record(cluster.leader, self._clock.monotonic() - began)
+            followers = [peer.name for peer in cluster.replicas or () if peer.name and peer.current]
+            successor = self._leader_choice.choose_successor(cluster.leader, followers)
+            if successor is None:
+                return
+            await session.move_leader(stream, to=successor)
         log.debug("Another member leads %s from now on", bucket)
 
     # -- subjects ------------------------------------------------------------------------------------

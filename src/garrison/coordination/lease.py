@@ -26,7 +26,7 @@ from garrison.coordination.terms import How, record_term
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, KeyTaken, WrongRevision
 from garrison.core.log import printable
-from garrison.core.tasks import Stop, TaskSet, follow, keep_running, pause
+from garrison.core.tasks import Stop, TaskSet, every, follow, keep_running, pause
 
 log = logging.getLogger(__name__)
 
@@ -40,7 +40,7 @@ TAKE_AFTER_S = 5.5
 """Silence after which a candidate takes the lease."""
 
 RENEW_S = 1.0
-"""Time between two renewals, so that several attempts fit into HOLD_S."""
+"""Time between the starts of two renewals, so that several attempts fit into HOLD_S."""
 
 LEADERS_EVERY_S = 5.0
 """Interval at which the master moves stream leaders to other hosts."""
@@ -94,6 +94,8 @@ class Lease:
         """The newest revision of the watch; 0 when nobody has the lease. `_seen_at` is its time."""
         self._seen_at = -1e9
         self._leaders_due = -1e9
+        self._is_available = False
+        """True when the entry is offered to this node, or is this node's own from before a lapse."""
         self._is_offered = False
         self._former = ""
         self._unnoted: tuple[float, How, str] | None = None
@@ -109,6 +111,15 @@ class Lease:
         """True while this node is the master."""
         return self._owns and self._clock.monotonic() - self._renewed_at < HOLD_S
 
+    def may_resume(self) -> bool:
+        """Return True while this candidate lacks the lease, and no other node is known to have held it since.
+
+        That is so at the start of a master and during a lapse. Edits on its disk then wait for the next term.
+        """
+        own = self._link.node_name
+        is_unclaimed = self.holder() in (None, own) and self._former in ("", own)
+        return self._is_candidate and not self.is_held() and is_unclaimed
+
     def token(self) -> int:
         """The fencing token. It grows with every renewal, over all holders."""
         return self._revision
@@ -121,11 +132,16 @@ class Lease:
         """Follows the lease until `stop`, and takes and renews it as a candidate. Returns it at the end."""
         task_set = TaskSet("lease")
         task_set.start(keep_running(self._clock, self._follow, stop, name="lease"), name="follow")
+        if self._is_candidate:
+            duties = every(self._clock, CHECK_S, self._run_master_duties, stop, name="lease duties")
+            task_set.start(duties, name="duties")
         try:
             while True:
+                began = self._clock.monotonic()
                 if self._is_candidate:
                     await self._attempt_with_timeout()
-                if not await pause(self._clock, RENEW_S if self._owns else CHECK_S, stop):
+                spent_s = self._clock.monotonic() - began
+                if not await pause(self._clock, max(0.0, RENEW_S - spent_s) if self._owns else CHECK_S, stop):
                     break
         finally:
             await self.step_down()
@@ -139,12 +155,11 @@ class Lease:
             log.debug("lease not renewed: %s", error)
             if self._owns and not self.is_held():
                 self._mark_lost("it could not be renewed in time")
-            return
-        if self._owns:
-            await self._run_master_duties()
 
     async def _run_master_duties(self) -> None:
-        """Writes the journal of terms and moves stream leaders away. A failure is repeated at the next turn."""
+        """Write the journal of terms and move stream leaders. A slow link delays this, but never a renewal."""
+        if not self._owns:
+            return
         now = self._clock.monotonic()
         try:
             async with asyncio.timeout(TRY_WITHIN_S):
@@ -202,7 +217,7 @@ class Lease:
         try:
             if not self._seen_revision:
                 self._revision = await bucket.create(KEY, self._value())
-            elif self._is_offered or began - self._seen_at >= TAKE_AFTER_S:
+            elif self._is_available or began - self._seen_at >= TAKE_AFTER_S:
                 how = "handed over" if self._is_offered else "silence"
                 self._revision = await bucket.update(KEY, self._value(), self._seen_revision)
             else:
@@ -228,6 +243,7 @@ class Lease:
         self._seen_revision, self._seen_at = entry.revision, self._clock.monotonic()
         node, instance = _decode_holder(entry.value)
         self._is_offered = instance == OFFERED and node == self._link.node_name
+        self._is_available = self._is_offered or entry.value == self._value()
         if instance != OFFERED and node is not None:
             self._former = node
         if not self._owns:

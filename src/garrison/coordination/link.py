@@ -184,7 +184,7 @@ class ClusterLink(Protocol):
         ...
 
     async def transfer_leadership(self, bucket: str) -> None:
-        """Moves the leader of `bucket` away from this node's member, so that the loss of this host interrupts less."""
+        """Move the leader of `bucket` to the nearest other member, so that the loss of this host interrupts less."""
         ...
 
     def serve(self, command: str, answer: Answer) -> None:

@@ -126,8 +126,13 @@ class SharedFiles:
         is_master: Callable[[], bool],
         entropy: Entropy,
         quiet_s: float = 10.0,
+        may_resume_as_master: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`quiet_s`: the master publishes a group's folder when nobody edited it for this time."""
+        """`quiet_s`: the master publishes a group's folder when nobody edited it for this time.
+
+        Rounds change nothing while `may_resume_as_master`, so that a lapse of the lease reverts no edit.
+        """
+        self._may_resume_as_master = may_resume_as_master
         self.is_master = is_master
         self.is_connected = link.is_connected
         self._clock = clock
@@ -187,7 +192,7 @@ class SharedFiles:
                 local = await self.generated.add_missing_agent_confs(local)
                 local = await self.generated.keep_ar_conf(local, self.response_table)
             self._settling.scan(local, self._clock.monotonic())
-            if not self.manifest.is_caught_up or not self.is_connected():
+            if not self.manifest.is_caught_up or not self.is_connected() or self._may_resume_as_master():
                 self._faults.last |= self._faults.present
                 await self._update_group_versions(local, lambda group: not self._is_between_versions(group))
             elif self.is_master() or self.manifest.is_whole():

@@ -24,7 +24,7 @@ from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import GATHER_S, Registry
 
 LEADER_STREAMS = ("lease", "nodes", "agents", "manifest", "status")
-"""Streams of the engine whose leader is moved to the master, because the master writes to them most."""
+"""Streams of the engine whose leader is kept near the master, but on another host."""
 
 
 class ClusterData:
@@ -52,7 +52,9 @@ class ClusterData:
         self.lease = self._make_lease()
         self.dispatcher = Dispatcher(link, self.lease, clock)
         quiet_s = float(config.internal.remoted_shared_reload_s)
-        self.shared = SharedFiles(link, home.root, clock, self.lease.is_held, entropy, quiet_s)
+        self.shared = SharedFiles(
+            link, home.root, clock, self.lease.is_held, entropy, quiet_s, self.lease.may_resume
+        )
         self.known_nodes = KnownNodes(link, self.presence, clock, home.known_nodes, self.lease.is_held)
         self.drains = DrainMarks(link, clock, home.drain_mark)
         self.master_proxy = MasterProxy(self.dispatcher) if self.is_restricted else None
