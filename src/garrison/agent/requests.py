@@ -179,9 +179,8 @@ def answer_request(target: str, payload: str, view: AgentView) -> AgentReply:
     if not (sections := scan_sections(target, view.config.scans)):
         return AgentReply(NOT_THERE)
     if (target, command) == ("syscheck", "restart"):
-        return AgentReply(
-            b"err Empty response", ActionAfterReply.SCAN_FILES
-        )  # as stock agents answer a success
+        # as stock agents answer a success
+        return AgentReply(b"err Empty response", ActionAfterReply.SCAN_FILES)
     return AgentReply(
         _encode_section(sections, "".join(arguments[:1]), b"ok ") if command == "getconfig" else NOT_A_COMMAND
     )

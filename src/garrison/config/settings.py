@@ -96,9 +96,8 @@ def _masked_url(url: re.Match[str]) -> str:
 
 def redact_value(name: str, text: str) -> str:
     """The value of an option or attribute for users who may not change it."""
-    is_odd_url = name.endswith("url") and not _WHOLE_URL.fullmatch(
-        text
-    )  # its host cannot be told from the rest
+    # its host cannot be told from the rest
+    is_odd_url = name.endswith("url") and not _WHOLE_URL.fullmatch(text)
     return MASK if text.strip() and (is_odd_url or is_secret(name)) else without_secrets(text)
 
 

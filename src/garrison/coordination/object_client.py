@@ -26,6 +26,7 @@ from garrison.coordination.stream_reader import (
     add_pull_consumer,
     close_consumer,
     parse_delivery_info,
+    pull_subject,
 )
 from garrison.coordination.transfer import Chunk
 from garrison.core.errors import ClusterUnavailable, CoordinationError
@@ -98,7 +99,7 @@ class ObjectReader:
         numbers = range(self._requested + 1, self._requested + count + 1)
         self._requested += count
         with session.operation(f"reading from {self._stream}"):
-            subject = f"$JS.API.CONSUMER.MSG.NEXT.{self._stream}.{consumer}"
+            subject = pull_subject(self._stream, consumer)
             await session.client.publish(subject, b"%d" % count, reply=subscription.subject)
             await session.wait_for(asyncio.wait(futures), timeout_s)
         messages: list[Msg] = [future.result() for future in futures]

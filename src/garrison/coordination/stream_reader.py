@@ -153,7 +153,7 @@ async def read_backlog(
             async with transfers.paced(ENGINE, count * message_bytes):
                 with session.operation(f"reading {stream}"):
                     await session.client.publish(
-                        f"$JS.API.CONSUMER.MSG.NEXT.{stream}.{consumer}",
+                        pull_subject(stream, consumer),
                         b'{"batch":%d,"no_wait":true}' % count,
                         reply=subscription.subject,
                     )
@@ -274,3 +274,8 @@ async def with_missed_removals(
             delivered.update(present)
             is_caught_up = True
             yield change
+
+
+def pull_subject(stream: str, consumer: str) -> str:
+    """Return the subject on which a pull consumer takes requests for messages."""
+    return f"$JS.API.CONSUMER.MSG.NEXT.{stream}.{consumer}"

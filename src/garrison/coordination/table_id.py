@@ -173,9 +173,8 @@ async def renew_table(bucket: Bucket, key: str, lost: Sequence[TableCopy], entro
             )
         table = renew_table_id(decode_table_id(entry.value), lost, entropy)
         try:
-            revision = await bucket.update(
-                key, entry.value, entry.revision
-            )  # learns the table's last revision
+            # learns the table's last revision
+            revision = await bucket.update(key, entry.value, entry.revision)
             await bucket.update(key, encode_table_id(replace(table, restored_at=revision)), revision)
             return
         except WrongRevision:

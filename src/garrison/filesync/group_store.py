@@ -100,9 +100,8 @@ class GroupStore:
             version = former.get(group)
             if is_whole(group):
                 wanted = digests.get(group, {})
-                if (
-                    group not in here and not wanted
-                ):  # else it vanished after the scan: the next round decides
+                # else it vanished after the scan: the next round decides
+                if group not in here and not wanted:
                     version = None
                 elif version is None or version.digests != wanted:
                     version = self._read_group(group, wanted) or version

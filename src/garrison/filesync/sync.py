@@ -254,9 +254,8 @@ class SharedFiles:
             for listener in self._listeners:
                 listener(kind)
         can_analyze = all(manifest.shared_file_kind(path) in ("groups", "vulnerabilities") for path in late)
-        if (
-            table is not None and is_rest_tried and can_analyze
-        ):  # the next round takes changes that arrived since
+        # the next round takes changes that arrived since
+        if table is not None and is_rest_tried and can_analyze:
             self.settled.set()
 
     def _plan_steps(self, local: dict[str, SharedItem]) -> list[Step]:

@@ -113,9 +113,8 @@ class HistoryReader:
         try:
             for block in map(self.narrow, part.log.blocks(part.begin, part.end)):
                 if not block:
-                    yield part._replace(
-                        log=None
-                    )  # a part without rows, so that the caller can check its time
+                    # a part without rows, so that the caller can check its time
+                    yield part._replace(log=None)
                     continue
                 engine.clear()
                 self.damaged += engine.add(block) - engine.duck.execute(create).fetchall()[0][0]

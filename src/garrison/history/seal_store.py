@@ -81,9 +81,8 @@ def seal_log_file(
                         engine, folder, draft, words, build_parse_sql(folder.kind, engine.lines_path)
                     )
                     begin += size
-                if (
-                    end == NO_END and begin % 2**32 != log.size_bytes
-                ):  # joined gzip files do not tell their length
+                # joined gzip files do not tell their length
+                if end == NO_END and begin % 2**32 != log.size_bytes:
                     folder.prepare_segment_path(
                         Segment(log.changed_ms, log.changed_ms, 0, 0, log.source, begin, end, state=GONE)
                     ).touch()

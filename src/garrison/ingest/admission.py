@@ -134,9 +134,8 @@ class AgentAdmission:
         if self.queue.enter(peer, peer.source, self._host.now(), self._unfinished):
             return True
         if len(early) <= SMALL_BYTES:
-            self._unidentified.remove(
-                peer
-            )  # a small hello counts in the queue only, which has its own bounds
+            # a small hello counts in the queue only, which has its own bounds
+            self._unidentified.remove(peer)
         if (last := self.queue.excess()) is not None:
             last.abort()
         if not self._is_admitting:

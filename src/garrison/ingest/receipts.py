@@ -34,9 +34,8 @@ class EventReceipts:
         """Store one read of a known agent. `is_gathered`: the session has not got the peer's last read yet."""
         agent = peer.session.agent
         assert agent is not None
-        if not (
-            is_gathered or peer.session.has_backlog
-        ):  # else a peer that is never idle would stop all releases
+        # else a peer that is never idle would stop all releases
+        if not (is_gathered or peer.session.has_backlog):
             self._unprocessed.pop(peer, None)
         self._unprocessed.setdefault(peer, self._journal.position)
         self._journal.append(agent.id, at, envelopes, is_sealed=True)

@@ -388,9 +388,8 @@ class TcpPeer(asyncio.Protocol):
         transport = self._transport
         if transport is not None and not transport.is_closing() and not self._is_half_closed:
             self._is_half_closed = True
-            with contextlib.suppress(
-                OSError
-            ):  # the peer has reset the connection, which the next read reports
+            # the peer has reset the connection, which the next read reports
+            with contextlib.suppress(OSError):
                 transport.write_eof()
 
     def abort(self) -> None:

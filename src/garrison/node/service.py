@@ -160,9 +160,8 @@ async def _run_parts(node: Node, clock: Clock) -> None:
     if node.data.engine is not None:
         engine.vital(node.data.engine, "engine")
     engine.vital(node.duties.joining, "link")
-    await node.features.outputs.use(
-        node.context.config.outputs
-    )  # before the first alert, so that a new output misses none
+    # before the first alert, so that a new output misses none
+    await node.features.outputs.use(node.context.config.outputs)
     stores = _start_stores(node, data, clock)
     ports = [services.vital(node.control, "control")]
     await _wait_for_cluster_data(node, clock)

@@ -99,9 +99,8 @@ class OutputDelivery:
                 log.warning("Output '%s': %s", self._name, NEW_MEANING)
             self._reading = AlertFileReader(self._store.files, cursor), OutputBacklog(cursor)
             await self._save_progress(cursor)
-            await self._read_into_backlog(
-                *self._reading
-            )  # notices a file that lost its end, before it grows again
+            # notices a file that lost its end, before it grows again
+            await self._read_into_backlog(*self._reading)
         return self._reading
 
     async def run(self, stop: Stop) -> None:

@@ -101,9 +101,8 @@ def _open_shared_memory(path: Path) -> mmap.mmap:
             raise PermissionError(f"{path} belongs to another user")
         if file_stat.st_size != SIZE_BYTES:
             os.truncate(descriptor, 0)
-            os.write(
-                descriptor, bytes(SIZE_BYTES)
-            )  # reserves the memory now, because a later lack of it would end the process
+            # reserves the memory now, because a later lack of it would end the process
+            os.write(descriptor, bytes(SIZE_BYTES))
         return mmap.mmap(descriptor, SIZE_BYTES)
     finally:
         os.close(descriptor)

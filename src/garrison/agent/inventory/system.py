@@ -117,9 +117,8 @@ def read_processes() -> Iterator[Columns]:
     """The rows of the table `processes`."""
     names, booted = OwnerNames(), int(psutil.boot_time())
     for pid in psutil.pids():
-        with contextlib.suppress(
-            FileNotFoundError, ProcessLookupError, PermissionError
-        ):  # it ended, or is hidden
+        # it ended, or is hidden
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError):
             yield _read_process(pid, names, booted)
 
 

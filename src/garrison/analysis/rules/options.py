@@ -47,6 +47,7 @@ LIST_FIELDS = (
 _LANGUAGE = {"regex": OSREGEX, "action": STRING}
 _NUMBER = re.compile(rb"[0-9]+")
 _SECONDS = re.compile(rb"[1-9][0-9]{0,5}")
+_GEOIP_OPTIONS = {f"{test}{side}geoip" for test in ("", "same_", "different_") for side in ("src", "dst")}
 _NO_EFFECT = {
     "same_agent": "events of one agent are compared by default; <global_frequency/> compares those of all agents",
     "not_same_agent": "use <global_frequency/> to compare events of all agents",
@@ -98,6 +99,10 @@ def bare_address(text: bytes) -> bytes | None:
 def read_option(child: RuleElementNode, draft: RuleDraft) -> None:
     """Read one element of a rule into `draft`."""
     name = child.name.lower()
+    if name in _GEOIP_OPTIONS:
+        effect = "always holds" if name.startswith("different_") else "never matches"
+        problem = f"<{child.name}> {effect}, because events get no GeoIP fields"
+        draft.report.warn(child.spot, problem, 'test the address with <list lookup="address_match_key">')
     if name in PATTERNS or name in TEXTS:
         _read_text_element(name, child, draft)
     elif name in _READERS:

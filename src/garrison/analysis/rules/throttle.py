@@ -135,9 +135,8 @@ class Throttles:
 
 def _series_values(option: ThrottleOption, event: Event) -> list[bytes] | None:
     host = event.header_host or event.hostname  # one agent may read the logs of many hosts
-    sender = (
-        event.sender() if event.queue == FROM_NETWORK else event.agent_id
-    )  # two devices may have one name
+    # two devices may have one name
+    sender = event.sender() if event.queue == FROM_NETWORK else event.agent_id
     parts = [sender, host]
     size = len(host)
     for value_of in option.values:

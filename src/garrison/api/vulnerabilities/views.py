@@ -219,9 +219,8 @@ async def _explain_cve(call: Call, api: Api) -> Document:
 async def _export_findings(call: Call, api: Api) -> ApiReply:
     agent = required_row(call, api, READ, call["agent_id"]).agent
     wanted = _apply_call_parameters(FindingFilter(agents=[agent_number(agent.id)], state="all"), call)
-    if not (
-        exposures := (await call_local_node(api, ListExposedHosts(wanted))).items
-    ):  # no file may look like a clean host
+    # no file may look like a clean host
+    if not (exposures := (await call_local_node(api, ListExposedHosts(wanted))).items):
         raise failure(
             1307, f"agent {agent.id} cannot be judged: there is no feed, or no inventory for that time"
         )

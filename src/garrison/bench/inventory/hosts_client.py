@@ -51,7 +51,8 @@ class ConnectedHost:
             except (
                 EOFError,
                 ConnectionError,
-            ):  # the manager does not know the key yet, or has the old connection
+            ):
+                # the manager does not know the key yet, or has the old connection
                 await asyncio.sleep(0.5)
         raise Refused(f"inventory: {target.address} does not accept an agent")
 

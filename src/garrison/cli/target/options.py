@@ -109,9 +109,8 @@ def find_target(options: argparse.Namespace) -> LocalTarget | RemoteTarget:
 
     ca_file = chosen_ca_file(options, context)
     token, issuer = os.environ.get("GARRISON_TOKEN", "").strip(), os.environ.get("GARRISON_CLUSTER")
-    if token and (
-        not issuer or normalize_cluster_url(issuer) == context.cluster
-    ):  # another cluster must not see it
+    # another cluster must not see it
+    if token and (not issuer or normalize_cluster_url(issuer) == context.cluster):
         return RemoteTarget(context.cluster, ca_file, token)
     if not context.token:
         raise Refused(

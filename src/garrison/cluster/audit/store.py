@@ -35,9 +35,8 @@ class AuditLog:
             bucket = await self._link.bucket(BUCKET)
             try:
                 await bucket.create(key, value)
-            except (
-                ClusterUnavailable
-            ):  # the answer may be lost and the entry there, so the key stays the same
+            except ClusterUnavailable:
+                # the answer may be lost and the entry there, so the key stays the same
                 await bucket.create(key, value)
         except KeyTaken:
             pass

@@ -163,9 +163,8 @@ class RotationCommands:
         for node_info in nodes:
             if late := await self._run_step_on_nodes(ForgetKey(), [node_info]):
                 return late
-            is_own = (
-                node_info.name == self._deps.link.node_name
-            )  # the last node, because its answer leaves through its own member
+            # the last node, because its answer leaves through its own member
+            is_own = node_info.name == self._deps.link.node_name
             if (
                 node_info.is_member
                 and not is_own

@@ -154,9 +154,8 @@ class PushedConfig:
                 self._number = self._used = newest.number
                 self._refused = ""
             return False
-        if (
-            load_pushed_number(self._home) and texts_on_disk(self._home) == texts
-        ):  # only the texts of other nodes changed
+        # only the texts of other nodes changed
+        if load_pushed_number(self._home) and texts_on_disk(self._home) == texts:
             self._write_state(newest.number, texts)
             self._number = self._used = newest.number
             self._refused = ""

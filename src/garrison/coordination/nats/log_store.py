@@ -81,9 +81,8 @@ class EngineLog:
         is_proven, self._is_proven = self._is_proven, False
         with session.operation(f"writing to {self._stream}"):
             if not is_proven and not (await self.span()).id:
-                await session.streams.add_stream(
-                    self._build_stream_config()
-                )  # fails if another node was faster
+                # fails if another node was faster
+                await session.streams.add_stream(self._build_stream_config())
             sequence = await store_messages(session, [(self._subject, entry, {})])
         self._is_proven = True
         return sequence

@@ -183,9 +183,8 @@ class HostReplica:
         if is_adrift or self._clock.monotonic() >= self._compare_at:
             if await self._copy_better_store(span):
                 return True
-            wait_s = (
-                POLL_S if is_adrift else COMPARE_EVERY_S
-            )  # a node with a better store may still be starting
+            # a node with a better store may still be starting
+            wait_s = POLL_S if is_adrift else COMPARE_EVERY_S
             self._compare_at = self._clock.monotonic() + wait_s
         if is_adrift and span.first > 1:
             log.warning(

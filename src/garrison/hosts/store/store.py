@@ -148,9 +148,8 @@ class HostWriter:
                 state = rows.state(agent, table)
                 budget.charge_rows_read(state.rows)
                 self._sweep_table(agent, report)
-                state.is_filled |= (
-                    state.rows > 0 or table is not SCA_CHECKS
-                )  # `policies` precedes the first dump
+                # `policies` precedes the first dump
+                state.is_filled |= state.rows > 0 or table is not SCA_CHECKS
                 if table not in FIM_TABLES:
                     state.scan_end = rows.moment
             case ScanMark(table, True):

@@ -125,9 +125,8 @@ class SyncStore:
         if is_complete:
             state.verified, state.is_filled = sync.digest, True
             rows.release(agent, table)
-        if (
-            is_complete or table in FIM_TABLES
-        ):  # too many files to test after each batch; a check follows soon
+        # too many files to test after each batch; a check follows soon
+        if is_complete or table in FIM_TABLES:
             self.end(agent, table)
         return is_complete
 

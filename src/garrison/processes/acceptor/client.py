@@ -117,9 +117,8 @@ class AcceptorPool:
     async def run(self, stop: Stop) -> None:
         """Keeps the acceptors running until `stop`. `ConfigError` when a port is taken."""
         for word, kind in (("tcp", socket.SOCK_STREAM), ("udp", socket.SOCK_DGRAM)):
-            if (
-                word in self._remote.protocols
-            ):  # acceptors share their port, and would not notice another program there
+            # acceptors share their port, and would not notice another program there
+            if word in self._remote.protocols:
                 open_socket(self._remote, self._options, kind).close()
         log.info("Up to %d agents, in %d processes.", self.max_agents(), len(self._acceptors))
 

@@ -139,9 +139,8 @@ def _ubuntu_facts(
 ) -> Iterator[Fact]:
     own = affected.get("ecosystem_specific", {}).get("ubuntu_priority", "")
     severities = dict.fromkeys(cves, parse_severity(own) or _highest_severity(record))
-    if listed := affected.get("database_specific", {}).get(
-        "cves_map"
-    ):  # a notice fixes other CVEs in each release
+    # a notice fixes other CVEs in each release
+    if listed := affected.get("database_specific", {}).get("cves_map"):
         severities = {cve_entry["id"]: _highest_severity(cve_entry) for cve_entry in listed["cves"]}
         if cves and not severities:
             yield UnusedEntry("they name no CVE", record["id"])

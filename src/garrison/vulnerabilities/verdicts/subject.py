@@ -77,9 +77,8 @@ def make_subject(release: str, package: InstalledPackage) -> JudgedSubject:
         # The fix of a source rpm does not compare with a binary package that has a version of its own.
         return JudgedSubject(release, package.name if named[2] else named[1], package.version)
     source, version = named[1] or package.name, named[2] or package.version
-    if wrapper := _KERNEL_WRAPPER.fullmatch(
-        source
-    ):  # the image has the kernel's version, its signed source has not
+    # the image has the kernel's version, its signed source has not
+    if wrapper := _KERNEL_WRAPPER.fullmatch(source):
         source, version = f"linux{wrapper[1]}", package.version
     if release.startswith("debian:") and (backport := _BACKPORT.fullmatch(version)):
         release, version = f"debian:{int(backport[2]) + 1}", backport[1]
